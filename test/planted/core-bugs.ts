@@ -26,7 +26,7 @@ export const CORE_BUGS: Readonly<Record<string, Edit & { readonly needs: readonl
     needs: [ENDINGS, "aborted"],
   },
   "a deferred member is asked again after the release": {
-    file: "src/core/locker/vote/attempt",
+    file: "src/core/locker/vote/fan-out",
     find: 'locks.deferral === undefined || locks.stage !== "live"',
     put: "locks.deferral === undefined",
     needs: [ENDINGS, "after its release"],

@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 import { fc } from "../tools/fast-check.js";
 import { PROPERTIES, violationsOf } from "./properties.js";
 import { itHoldsInRandomScenarios } from "./random.cases.js";
+import type { Step } from "./scenario.js";
 import { report } from "./report.js";
 import type { Scenario } from "./scenario.js";
 import { play } from "./world/play.js";
@@ -91,4 +92,25 @@ test("a short lock is released while one server is down", async () => {
     },
   );
   await fc.assert(property, { numRuns: 30, includeErrorInReport: true });
+});
+
+// Random scenarios rarely have several waiters on servers like Redis, memcached and etcd.
+test("the properties hold for a busy key if its waiters only use one server's queue", async () => {
+  const servers = [{ kind: "scripted" }, { kind: "compare-and-swap" }, { kind: "costly queue" }] as const;
+  const fault = fc.record({
+    fault: fc.constantFrom("crash", "data loss", "freeze"),
+    servers: fc.tuple(fc.nat(2)),
+    at: fc.constantFrom("call", "grant", "end"),
+    forMs: fc.constant(5_000),
+  });
+  const property = fc.asyncProperty(fault, fc.nat(5), fc.nat(), async (each, faultyStep, seed) => {
+    const steps = [1, 2, 3, 1, 2, 3].map((host, i): Step => {
+      const faults = i === faultyStep ? [each] : [];
+      return { call: "withLock", keys: ["a"], workMs: 50, host, afterMs: 30, faults };
+    });
+    const history = await play({ steps, servers, seed, maxHopMs: 1 });
+    const [violation] = violationsOf(history);
+    if (violation !== undefined) throw new Error(report(history, violation.property, violation.what));
+  });
+  await fc.assert(property, { numRuns: 20, includeErrorInReport: true });
 });

@@ -77,6 +77,11 @@ export interface Capabilities {
   readonly lists: boolean;
   /** True if the backend notifies waiters; see {@link BackendSession.watch}. Default false. */
   readonly wakes?: boolean | undefined;
+  /**
+   * True if a ticket costs the backend a write of its own. Waiters then avoid its wait queue while another member's can keep the
+   * order. Default false.
+   */
+  readonly costlyWaitQueue?: boolean | undefined;
   /** True only for `noop()`. It provides no mutual exclusion, so it must be the only backend. Default false. */
   readonly grantsEverything?: boolean | undefined;
   /** True if the backend can't store the membership, so it must be the only backend. Default false. */

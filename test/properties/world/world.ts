@@ -54,7 +54,7 @@ export class World {
         index,
         clocks: { ratePpm: driftPpm, wallOffsetMs: this.#offsetMs() },
         leap: { chance: 0, leapMs: 0 },
-        nature: { grainMs: 0, durable: kind === "durable" },
+        nature: { grainMs: 0, durable: isDurable(kind), costlyQueue: kind === "costly queue" },
         incarnation: () => `incarnation-${++incarnations}`,
       }),
     );
@@ -137,8 +137,8 @@ export class World {
     return createPath(this.kernel, {
       process,
       server,
-      maxHopMs: this.#dice.pick([1, 2, 20]),
-      inOrder: kind !== "durable",
+      maxHopMs: this.history.scenario.maxHopMs ?? this.#dice.pick([1, 2, 20]),
+      inOrder: !isDurable(kind),
       calls: kind !== "compare-and-swap",
       plain: kind === "compare-and-swap" ? 0 : 1,
       adversity: {},
@@ -151,6 +151,10 @@ export class World {
   #offsetMs(): number {
     return this.#dice.whole(-MAX_OFFSET_MS, MAX_OFFSET_MS);
   }
+}
+
+function isDurable(kind: ServerPlan["kind"]): boolean {
+  return kind === "durable" || kind === "costly queue";
 }
 
 /** In seconds since the first step. */

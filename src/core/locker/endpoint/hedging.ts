@@ -1,8 +1,6 @@
 /**
- * Hedged fan-out. An attempt first asks only a quorum. It asks the other members at once if it loses a vote, and a little
- * later if it is still undecided. After a win, they only get a copy if the lock lasts. For short locks on three backends,
- * that saves a third of all requests, and the slowest ones.
- * The deferred members can't distinguish this from a slow network, so no safety rule changes.
+ * Chooses the members that an attempt defers, and times when it asks them. `vote/fan-out.ts` has the rules. For short locks on
+ * three backends, hedging saves a third of all requests, and the slowest ones.
  *
  * Sources: "thrifty" operation in Paxos (Moraru, Andersen and Kaminsky, 2013), and hedged requests (Dean and
  * Barroso, "The Tail at Scale", 2013).
@@ -26,8 +24,15 @@ export interface Deferral {
   attempt: Hedged | undefined;
 }
 
-/** Chooses the members that an attempt need not ask yet. Returns undefined if it must ask all of them. */
-export type Hedging = (attempt: Hedged, deadlineMs: number) => Deferral | undefined;
+export interface Hedging {
+  /** The members that have a working wait queue, unless it is a costly one. */
+  cheapQueues(): EndpointSet;
+  /**
+   * Chooses the members that an attempt need not ask yet. Returns undefined if it must ask all of them. A waiter passes the
+   * `queues` that it must ask first.
+   */
+  defer(attempt: Hedged, deadlineMs: number, queues?: EndpointSet): Deferral | undefined;
+}
 
 /** With a higher latency than this, all backends are asked, so that the fastest ones form the quorum. */
 const NEAR_MS = 5;
@@ -63,6 +68,7 @@ export function createHedging(
   membership: { readonly allVote: boolean; readonly quorum: number },
 ): Hedging {
   const deferrable = endpoints.length - quorum;
+  const costlyFirst = endpoints.toSorted((a, b) => Number(hasCostlyQueue(b)) - Number(hasCostlyQueue(a)));
   /** Shared by attempts that start at about the same time, so that their requests can be batched. */
   let deferred: EndpointSet = NO_ENDPOINTS;
   let turn = 0;
@@ -78,29 +84,45 @@ export function createHedging(
     }
   });
 
-  /** Defers the slowest members, or takes turns if none is slow. Defers nobody unless every member is voting. */
-  function choose(): void {
+  /** For callers without a ticket. The members take turns if none is slow. */
+  function chooseShared(): EndpointSet {
+    if (deferred !== NO_ENDPOINTS || !areAllVoting()) return deferred;
+
     const now = system.now();
-    // The arithmetic below assumes that the endpoint list and its quorum match the membership.
-    if (!membership.allVote || membership.quorum !== quorum) return;
-    if (!endpoints.every((endpoint) => endpoint.isVoting())) return;
     if (now >= allDueAt) {
       allDueAt = after(now, ASK_ALL_INTERVAL_MS);
-      return;
+      return NO_ENDPOINTS;
     }
 
     turn++;
     const inTurn = endpoints.map((_, i) => endpoints[(i + turn) % endpoints.length] as Endpoint);
+    return (deferred = slowestOf(inTurn));
+  }
+
+  /** Waiters don't take turns, so that they meet the holder's lock on the members that they ask. */
+  function chooseBeside(queues: EndpointSet): EndpointSet {
+    const others = costlyFirst.filter(({ index }) => !has(queues, index));
+    if (queues === NO_ENDPOINTS || others.length < deferrable || !areAllVoting()) return NO_ENDPOINTS;
+    return slowestOf(others);
+  }
+
+  /** The arithmetic here assumes that the endpoint list and its quorum match the membership. */
+  function areAllVoting(): boolean {
+    return membership.allVote && membership.quorum === quorum && endpoints.every((each) => each.isVoting());
+  }
+
+  /** The candidates to defer: the slow ones, and then the first ones. None, if the remaining quorum isn't near. */
+  function slowestOf(candidates: readonly Endpoint[]): EndpointSet {
+    const now = system.now();
     const msOf = (endpoint: Endpoint): number => endpoint.expectedLatencyMs(now);
     const slowMs = SLOWER_MS + 2 * Math.min(...endpoints.map(msOf));
     const excessMs = (endpoint: Endpoint): number => Math.max(0, msOf(endpoint) - slowMs);
-    const slowFirst = inTurn.sort((a, b) => excessMs(b) - excessMs(a));
+    const chosen = candidates.toSorted((a, b) => excessMs(b) - excessMs(a)).slice(0, deferrable);
 
     // Slow members wouldn't speed up the vote, and the work for them delays the others.
-    const areAllSlow = excessMs(slowFirst[deferrable - 1] as Endpoint) > 0;
-    const slowestMs = Math.max(...slowFirst.slice(deferrable).map(msOf));
-    if (slowestMs > (areAllSlow || isBusy() ? MAX_BUSY_MS : NEAR_MS)) return;
-    for (const { index } of slowFirst.slice(0, deferrable)) deferred = add(deferred, index);
+    const areAllSlow = chosen.every((each) => excessMs(each) > 0);
+    const quorumMs = Math.max(...endpoints.filter((each) => !chosen.includes(each)).map(msOf));
+    return quorumMs > (areAllSlow || isBusy() ? MAX_BUSY_MS : NEAR_MS) ? NO_ENDPOINTS : setOf(chosen);
   }
 
   function isBusy(): boolean {
@@ -119,15 +141,32 @@ export function createHedging(
     return endpoints.every((each) => has(deferral.deferred, each.index) || isQuarantinedOnRestart(each));
   }
 
-  return (attempt, deadlineMs) => {
-    if (resolved.fanOut === "all" || deferrable === 0 || deadlineMs < MIN_DEADLINE_MS) return undefined;
-    if (deferred === NO_ENDPOINTS) choose();
-    if (deferred === NO_ENDPOINTS) return undefined;
+  return {
+    cheapQueues() {
+      let queues = NO_ENDPOINTS;
+      for (const each of endpoints)
+        if (!each.lacksWaitQueue && !hasCostlyQueue(each)) queues = add(queues, each.index);
+      return queues;
+    },
 
-    const deferral: Deferral = { deferred, attempt };
-    hedges.add(deferral);
-    return deferral;
+    defer(attempt, deadlineMs, queues) {
+      if (resolved.fanOut === "all" || deferrable === 0 || deadlineMs < MIN_DEADLINE_MS) return undefined;
+      const chosen = queues === undefined ? chooseShared() : chooseBeside(queues);
+      if (chosen === NO_ENDPOINTS) return undefined;
+
+      const deferral: Deferral = { deferred: chosen, attempt };
+      hedges.add(deferral);
+      return deferral;
+    },
   };
+}
+
+function setOf(endpoints: readonly Endpoint[]): EndpointSet {
+  return endpoints.reduce((set, { index }) => add(set, index), NO_ENDPOINTS);
+}
+
+function hasCostlyQueue({ backend }: Endpoint): boolean {
+  return backend.capabilities.costlyWaitQueue === true;
 }
 
 function isQuarantinedOnRestart({ deployment, backend }: Endpoint): boolean {

@@ -4,8 +4,8 @@
  *
  * The terms, such as fence, spare and long lock, are in the glossary of `docs/internals/architecture.md`.
  *
- * Two rules can override the tally. `split-brain-check.ts` can delay or forbid a win, and `straggler-wait.ts` can
- * delay a loss or concede early. After a loss, the votes are released (`attempt-locks.ts`), and `recovery.ts` prepares
+ * `fan-out.ts` decides whom to ask, and when a waiter must leave the key to another. `split-brain-check.ts` can delay or
+ * forbid a win, and `straggler-wait.ts` can delay a loss or concede early. After a loss, the votes are released (`attempt-locks.ts`), and `recovery.ts` prepares
  * the servers for the next attempt.
  */
 import type { AcquireReply, AcquireRequest, BackendSession, Ticket, Caller } from "../../store/backend.js";
@@ -23,7 +23,6 @@ import {
   withStanding,
   type RaiseVote,
   type Tally,
-  type VoteState,
 } from "../../protocol/tally.js";
 import { voteWindowMs } from "../../protocol/deadlines.js";
 import { longTtlMark } from "../../protocol/owner.js";
@@ -31,29 +30,20 @@ import { backendsNeeded } from "../../protocol/quorum.js";
 import { after, elapsedMs, type Instant } from "../../protocol/time.js";
 import { trustedTtlMs, validityMs } from "../../protocol/validity.js";
 import { BackendError } from "../../errors/errors.js";
-import type { Deferral, Hedged } from "../endpoint/hedging.js";
 import type { Endpoint, EndpointRequest } from "../endpoint/endpoint.js";
 import type { LockerCore } from "../core.js";
 import type { QuorumConfig } from "../membership/view.js";
-import {
-  add,
-  complement,
-  difference,
-  has,
-  intersection,
-  NO_ENDPOINTS,
-  type EndpointSet,
-} from "../endpoint/endpoint-set.js";
+import { add, difference, has, NO_ENDPOINTS, type EndpointSet } from "../endpoint/endpoint-set.js";
 import { Deadline } from "../time/deadline.js";
 import { Answers } from "./answers.js";
 import {
-  confirmation,
   createAttemptLocks,
   recordConfirmation,
   releaseDelivery,
   touched,
   type AttemptLocks,
 } from "./attempt-locks.js";
+import { AttemptFanOut, type Approach } from "./fan-out.js";
 import { wasTooLate, type AttemptOutcome, type WonAttempt } from "./outcome.js";
 import { startRecovery } from "./recovery.js";
 import { SplitBrainCheck } from "./split-brain-check.js";
@@ -70,8 +60,7 @@ export interface AttemptRequest {
   readonly moreMs: () => number;
   /** See `protocol/deadlines.ts`. */
   readonly lateVoteMs: number;
-  /** The key is probably held or contested, so asking only a quorum would just add a round trip. */
-  readonly expectsRivals: boolean;
+  readonly approach: Approach;
   readonly ticket?: Ticket | undefined;
   /** How much longer the caller will wait. It limits the ticket, and tells `straggler-wait.ts` whether a retry will follow. */
   readonly waitLeftMs: number;
@@ -96,7 +85,7 @@ type Phase = "voting" | "won" | "lost" | "canceled";
 type Failure = "lost" | "outdated" | "canceled";
 
 /** Starts as soon as it is constructed. Each attempt has its own owner and its own proposal for the token. */
-export class RunningAttempt implements Caller, Hedged, Undecided, EndpointRequest<AcquireReply> {
+export class RunningAttempt implements Caller, Undecided, EndpointRequest<AcquireReply> {
   readonly kind = "acquire";
   readonly outcome: Promise<AttemptOutcome>;
   readonly #core: LockerCore;
@@ -104,11 +93,10 @@ export class RunningAttempt implements Caller, Hedged, Undecided, EndpointReques
   readonly #acquire: AcquireRequest;
   readonly #locks: AttemptLocks;
   readonly #startedAt: Instant;
-  /** When a member was last asked. */
-  #askedAt: Instant;
   /** When the lease expires if the attempt wins. Counting from the replies would let it outlive its locks. */
   readonly #validUntil: Instant;
   readonly #answers: Answers<AcquireReply>;
+  readonly #fanOut: AttemptFanOut;
   readonly #splitBrainCheck: SplitBrainCheck;
   readonly #stragglerWait: StragglerWait;
   /** The latest acquire and the latest release to each endpoint. */
@@ -142,18 +130,14 @@ export class RunningAttempt implements Caller, Hedged, Undecided, EndpointReques
     this.#acquire = { key, owner, ttlMs, proposal, ticket };
     this.#locks = createAttemptLocks({ key, owner, ttlMs }, endpoints.length);
     this.#startedAt = system.now();
-    this.#askedAt = this.#startedAt;
     this.#quorumConfig = membership.quorumConfig;
 
-    const deferral = this.#defer();
-    const deferred = deferral?.deferred ?? NO_ENDPOINTS;
-    this.#locks.deferral = deferral;
-    this.#locks.untouched = deferred;
-    this.#sendTo(complement(deferred));
+    this.#fanOut = new AttemptFanOut(core, this.#locks, this, this.#startedAt);
+    this.#fanOut.start(request.approach, request.deadlineMs);
 
     // The rest of the setup overlaps with the round trip. No reply can arrive before the constructor returns.
     this.#answers = new Answers(core, this.#startedAt);
-    this.#splitBrainCheck = new SplitBrainCheck(core, this.#locks, this);
+    this.#splitBrainCheck = new SplitBrainCheck(core, this.#locks, this, this.#fanOut);
     this.#stragglerWait = new StragglerWait(core, after(this.#startedAt, request.waitLeftMs), this);
 
     const wholeMs = validityMs(ttlMs, core.clockBounds);
@@ -187,50 +171,12 @@ export class RunningAttempt implements Caller, Hedged, Undecided, EndpointReques
   hasGivenUp(): boolean {
     if (this.#locks.stage === "released") return true;
     return (
-      this.#phase === "won" && elapsedMs(this.#askedAt, this.#core.system.now()) >= this.#request.deadlineMs
+      this.#phase === "won" &&
+      elapsedMs(this.#fanOut.askedAt, this.#core.system.now()) >= this.#request.deadlineMs
     );
   }
 
   // Sending
-
-  #defer(): Deferral | undefined {
-    const { deadlineMs, expectsRivals } = this.#request;
-    return expectsRivals ? undefined : this.#core.hedging(this, deadlineMs);
-  }
-
-  #sendTo(wanted: EndpointSet): void {
-    for (const endpoint of this.#core.endpoints) if (has(wanted, endpoint.index)) endpoint.send(this);
-  }
-
-  askDeferred(): void {
-    const locks = this.#locks;
-    const { deferral } = locks;
-    if (deferral?.attempt === undefined) return;
-    deferral.attempt = undefined;
-
-    // Once the release has been sent, another acquire would leave a lock behind that nobody releases.
-    const due = intersection(locks.untouched, deferral.deferred);
-    if (due === NO_ENDPOINTS || locks.stage !== "live") return;
-
-    locks.untouched = difference(locks.untouched, due);
-    this.#askedAt = this.#core.system.now();
-    this.#sendTo(due);
-  }
-
-  /**
-   * Retries a deferred member that replied "held" after the win. Its lock or reservation belongs to a rival attempt
-   * that has lost, and will soon be released. Without a retry, the lease would be one member short for its whole
-   * life.
-   */
-  #askAgain(endpoint: Endpoint): void {
-    const locks = this.#locks;
-    const { system } = this.#core;
-    system.startTimer("watch", DEFERRED_RETRY_DELAY_MS * (0.5 + system.random()), () => {
-      if (locks.deferral === undefined || locks.stage !== "live") return;
-      this.#askedAt = system.now();
-      if (confirmation(locks, endpoint.index) === undefined) endpoint.send(this);
-    });
-  }
 
   /** After the release has been sent, repeating the acquire would leave a lock behind that nobody releases. */
   get repeats(): boolean {
@@ -238,7 +184,11 @@ export class RunningAttempt implements Caller, Hedged, Undecided, EndpointReques
   }
 
   send(session: BackendSession, endpoint: Endpoint): Promise<AcquireReply> {
-    const reply = session.acquire(this.#acquire, this);
+    const hidesTicket = this.#acquire.ticket !== undefined && !has(this.#fanOut.queues, endpoint.index);
+    const reply = session.acquire(
+      hidesTicket ? { ...this.#acquire, ticket: undefined } : this.#acquire,
+      this,
+    );
     this.#hasAskedTwice ||= this.#acquires[endpoint.index] !== undefined;
     this.#acquires[endpoint.index] = reply;
     if (endpoint.mayHaveOrphanOn(this.#locks.key)) this.#orphansAt = add(this.#orphansAt, endpoint.index);
@@ -273,10 +223,7 @@ export class RunningAttempt implements Caller, Hedged, Undecided, EndpointReques
     if (reply.kind === "held" && this.#phase === "won") {
       this.#splitBrainCheck.onHeldLate(answer, endpoint, countedUnder);
       this.#request.onHeldLate?.(endpoint);
-      if (has(locks.deferral?.deferred ?? NO_ENDPOINTS, endpoint.index)) {
-        this.#askAgain(endpoint);
-        return;
-      }
+      if (this.#fanOut.asksAgain(endpoint)) return;
     }
 
     this.#tally = countVote(this.#tally, endpoint.index, refusal === undefined ? reply : FAULT);
@@ -339,9 +286,8 @@ export class RunningAttempt implements Caller, Hedged, Undecided, EndpointReques
   #advance(endpoint: Endpoint, now: Instant): void {
     if (this.#hasFailed) return;
 
-    // Hedging asks a bare quorum, so a single lost vote means that the deferred members are needed now.
-    const state = this.#tally.states[endpoint.index];
-    if (this.#locks.deferral !== undefined && LOST_VOTES.has(state)) this.askDeferred();
+    if (this.#phase === "voting" && this.#fanOut.isTurnedAway(this.#tally)) return this.#lose();
+    this.#fanOut.onVote(this.#tally);
 
     const { token } = this.#tally;
     if (token !== undefined) for (const index of dueRaises(this.#tally)) this.#raise(index, token);
@@ -487,8 +433,11 @@ export class RunningAttempt implements Caller, Hedged, Undecided, EndpointReques
     const ticket = isCanceled ? undefined : this.#ticketAt(now);
     // A doubted refusal has locked nothing. Releasing it would make the next attempt doubt too, without end.
     const mayBeLocked = difference(touched(locks), this.#doubted);
-    for (const index of toRelease(tally))
-      if (has(mayBeLocked, index)) this.#release(this.#core.endpoints[index] as Endpoint, ticket);
+    const { queues } = this.#fanOut;
+    for (const index of toRelease(tally)) {
+      const endpoint = this.#core.endpoints[index] as Endpoint;
+      if (has(mayBeLocked, index)) this.#release(endpoint, has(queues, index) ? ticket : undefined);
+    }
     const releases = this.#releases;
     const { problem, recovery } = startRecovery(this.#core, { isCanceled, isOutdated, startedAt, releases });
 
@@ -496,6 +445,8 @@ export class RunningAttempt implements Caller, Hedged, Undecided, EndpointReques
       kind: "lost",
       tally,
       votes,
+      queues,
+      isRefusalUnbacked: this.#fanOut.isRefusalUnbacked(tally),
       tooLateMs: wasTooLate(tally, votes, now) ? elapsedMs(startedAt, now) : undefined,
       overrunMs: this.#deadline.overrunMs,
       mayHaveGranted: ({ index }) => mayHaveGranted(answers[index]),
@@ -568,9 +519,6 @@ function mayHaveGranted(answer: AcquireReply | BackendError | undefined): boolea
   return answer instanceof BackendError || answer?.kind === "granted";
 }
 
-/** The average delay before a deferred member is asked again. */
-const DEFERRED_RETRY_DELAY_MS = 25;
 /** Counted from the fault. Few, since the server is probably overloaded. A lock that appears even later expires. */
 const LATE_RELEASE_DELAYS_MS = [250, 1_000, 4_000];
 const FAULT = { kind: "fault" } as const;
-const LOST_VOTES: ReadonlySet<VoteState | undefined> = new Set(["held", "quarantined", "fault", "refused"]);

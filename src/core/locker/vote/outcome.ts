@@ -4,6 +4,7 @@ import { isEnough } from "../../protocol/quorum.js";
 import type { Instant } from "../../protocol/time.js";
 import type { QuorumLockError, VoteReport } from "../../errors/errors.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
+import type { EndpointSet } from "../endpoint/endpoint-set.js";
 import type { AttemptLocks } from "./attempt-locks.js";
 
 export type AttemptOutcome = { readonly kind: "won"; readonly grant: WonAttempt } | LostAttempt;
@@ -30,6 +31,10 @@ export interface LostAttempt {
   readonly kind: "lost";
   readonly tally: Tally;
   readonly votes: readonly VoteReport[];
+  /** The endpoints whose wait queues the attempt has used. */
+  readonly queues: EndpointSet;
+  /** See rule 4 in `fan-out.ts`. */
+  readonly isRefusalUnbacked: boolean;
   /** If grants came in, and only the time limit kept them from winning: how long the attempt had taken by then. */
   readonly tooLateMs: number | undefined;
   /** How long after its time limit the attempt ended. It is negative or about 0 unless the process was blocked. */

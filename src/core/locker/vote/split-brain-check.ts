@@ -26,7 +26,7 @@ import { Deadline } from "../time/deadline.js";
 import type { AttemptLocks } from "./attempt-locks.js";
 import type { Undecided } from "./straggler-wait.js";
 
-interface CheckedAttempt extends Hedged, Undecided {
+interface CheckedAttempt extends Undecided {
   /** Loses, so that the next attempt can start at once. */
   startOver(): void;
 }
@@ -35,6 +35,7 @@ export class SplitBrainCheck {
   readonly #core: LockerCore;
   readonly #locks: AttemptLocks;
   readonly #attempt: CheckedAttempt;
+  readonly #fanOut: Hedged;
   /**
    * The known spares when the attempt began. They store our locks but not our membership, so after a restart from a
    * snapshot, locks that we have long released would look like another deployment's, and revoke good leases.
@@ -49,10 +50,11 @@ export class SplitBrainCheck {
   /** The wait for the remaining members. An attempt waits only once. */
   #grace: "not-started" | Deadline | "over" = "not-started";
 
-  constructor(core: LockerCore, locks: AttemptLocks, attempt: CheckedAttempt) {
+  constructor(core: LockerCore, locks: AttemptLocks, attempt: CheckedAttempt, fanOut: Hedged) {
     this.#core = core;
     this.#locks = locks;
     this.#attempt = attempt;
+    this.#fanOut = fanOut;
     this.#isSpare = core.membership.quorumConfig.isSpare;
   }
 
@@ -163,7 +165,7 @@ export class SplitBrainCheck {
 
     // With a concrete reason for suspicion, only a reply can clear the endpoint, so wait until the attempt's deadline.
     if (missing.some((endpoint) => this.#mayBeHeldOn(endpoint, now))) {
-      this.#attempt.askDeferred();
+      this.#fanOut.askDeferred();
       return true;
     }
     if (this.#grace !== "not-started") return this.#grace !== "over";
@@ -181,7 +183,7 @@ export class SplitBrainCheck {
     // request that we dropped ourselves, says nothing about the server now.
     if (!awaited.some((endpoint) => endpoint.awaitedMs(now) < tookMs + waitMs)) return false;
 
-    this.#attempt.askDeferred();
+    this.#fanOut.askDeferred();
     this.#grace = new Deadline(system, { since: now, deadlineMs: waitMs }, () => {
       this.#grace = "over";
       this.#attempt.decideAgain();

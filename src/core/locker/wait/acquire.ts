@@ -24,6 +24,7 @@ import { warnIfQuorumLost } from "../query/outage-warnings.js";
 import { anyOf, either, sleep, throwIfInterrupted, type Interruption } from "../time/interruption.js";
 import { Wait } from "../time/wait.js";
 import { RunningAttempt, type AttemptRequest } from "../vote/attempt.js";
+import { approachOf, heedsQueuesForMs } from "../vote/fan-out.js";
 import {
   isRefusal,
   type Acquired,
@@ -85,6 +86,8 @@ class Acquisition {
   #lastAttemptMs = 0;
   /** The call's place in the backends' wait queues. */
   #queued: QueuedWait | undefined;
+  /** See rule 4 in `vote/fan-out.ts`. */
+  #goesAroundQueues = false;
   #holderAge: HolderAge | undefined;
 
   constructor(context: AcquireContext, key: string, options: ResolvedAcquire, wait: Wait) {
@@ -219,7 +222,12 @@ class Acquisition {
       moreMs: () => Math.max(this.#lateVoteLeftMs(sentAt), this.#backlogLeftMs(sentAt)),
       lateVoteMs,
       waitLeftMs: queued === undefined ? Math.max(waitLeftMs, this.#wait.ofCall.leftMs(sentAt)) : waitLeftMs,
-      expectsRivals: queued !== undefined || (waitLeftMs === 0 && waitQueue.lastAttemptWasLost),
+      approach: approachOf({
+        hasTicket: queued !== undefined,
+        waitsInTurn: waitLeftMs > 0 && this.#caller.waits !== "standby",
+        expectsRivals: waitLeftMs === 0 && waitQueue.lastAttemptWasLost,
+        goesAroundQueues: this.#goesAroundQueues,
+      }),
       ticket: queued?.ticket(Math.min(Math.max(1, waitLeftMs), ticketMs(core.resolved.retry))),
       onHeldLate: queued && ((endpoint: Endpoint) => queued.leave((each) => each === endpoint)),
       onAnswered: attemptQueue.measure(sentAt, Math.max(deadlineMs, lateVoteMs), signal !== undefined),
@@ -305,15 +313,28 @@ class Acquisition {
       attempts: this.#attempts,
       attemptMs: this.#lastAttemptMs,
       hasTicket: queued !== undefined,
-      expectsWakeUp: queued?.expectsWakeUp(lost.votes) === true,
+      expectsWakeUp: queued?.expectsWakeUp(lost) === true,
       holderAgeMs: (this.#holderAge ??= new HolderAge()).observe(lost.tally, system.now()),
       isStandby: this.#caller.waits === "standby",
     };
-    const wantedMs = backoffMs(resolved.retry, lost.tally, state, system.random());
+    const wantedMs = Math.min(
+      backoffMs(resolved.retry, lost.tally, state, system.random()),
+      this.#heed(lost),
+    );
     const delayMs = Math.min(Math.max(wantedMs, atLeastMs), this.#waitLeftMs());
 
     if (queued === undefined) return sleep(system, delayMs, this.#interruption);
-    return queued.sleep(delayMs, this.#interruption, lost.mayHaveGranted);
+    return queued.sleep(delayMs, this.#interruption, lost);
+  }
+
+  /** Applies rule 4 of `vote/fan-out.ts`, and returns the longest delay that it allows. An orphan wakes nobody. */
+  #heed({ isRefusalUnbacked }: LostAttempt): number {
+    const hasGoneAround = this.#goesAroundQueues;
+    const heedMs = heedsQueuesForMs(this.#wait);
+    this.#goesAroundQueues = isRefusalUnbacked && this.#queued !== undefined && heedMs === 0;
+
+    if (!isRefusalUnbacked || this.#queued === undefined || hasGoneAround) return Infinity;
+    return Math.max(heedMs, this.#core.resolved.retry.minDelayMs);
   }
 
   // Ending

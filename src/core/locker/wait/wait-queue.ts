@@ -6,7 +6,9 @@ import type { Ticket } from "../../store/backend.js";
 import { elapsedMs, after, type Instant, type System, type Timer } from "../../protocol/time.js";
 import type { VoteReport } from "../../errors/errors.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
+import { has } from "../endpoint/endpoint-set.js";
 import type { Interruption } from "../time/interruption.js";
+import type { LostAttempt } from "../vote/outcome.js";
 
 /** After the first wake-up, a waiter allows this long for those of the other backends. */
 const WAKE_UP_GRACE_MS = 20;
@@ -46,7 +48,7 @@ export class WaitQueue {
   isStopped: boolean = false;
   readonly #waits = new Map<string, QueuedWait>();
   #stops: readonly (() => void)[] | undefined;
-  readonly #withoutWakeUps: number;
+  readonly #backends: number;
   #tickets = 0;
   #name: string | undefined;
   /** Read on every use, because the quorum changes with the membership. */
@@ -59,7 +61,7 @@ export class WaitQueue {
   ) {
     this.system = system;
     this.endpoints = endpoints.filter((endpoint) => endpoint.wakes);
-    this.#withoutWakeUps = endpoints.length - this.endpoints.length;
+    this.#backends = endpoints.length;
     this.#membership = membership;
   }
 
@@ -69,15 +71,16 @@ export class WaitQueue {
   }
 
   /**
-   * How many backends must wake a waiter before it retries without further delay. One that is down isn't waited for if a
+   * How many of its `queues` must wake a waiter before it retries without further delay. One that is down isn't waited for if a
    * backend without wake-ups can vote in its place. Otherwise all waiters would poll quickly, and take that vote from the
    * one whose turn it is.
    */
-  get wakeUpsNeeded(): number {
+  wakeUpsNeeded(queues: readonly Endpoint[]): number {
     const { backendsNeeded } = this.#membership;
     const now = this.system.now();
-    const responsive = this.endpoints.filter((each) => !each.isFailing && each.overdueInMs(now) > 0);
-    const neededAnyway = Math.min(Math.max(1, backendsNeeded - this.#withoutWakeUps), this.endpoints.length);
+    const responsive = queues.filter((each) => !each.isFailing && each.overdueInMs(now) > 0);
+    const withoutWakeUps = this.#backends - queues.length;
+    const neededAnyway = Math.min(Math.max(1, backendsNeeded - withoutWakeUps), queues.length);
     return Math.max(neededAnyway, Math.min(backendsNeeded, responsive.length));
   }
 
@@ -151,24 +154,22 @@ export class QueuedWait {
   }
 
   /** True if enough backends have the ticket and are known to deliver wake-ups, so that polling can be rare. */
-  expectsWakeUp(votes: readonly VoteReport[]): boolean {
-    const { endpoints, provenWakers, wakeUpsNeeded } = this.#queue;
-    const hasTicket = ({ index }: Endpoint): boolean => IN_QUEUE.has(votes[index]?.vote);
-    return (
-      endpoints.filter((endpoint) => provenWakers.has(endpoint) && hasTicket(endpoint)).length >=
-      wakeUpsNeeded
-    );
+  expectsWakeUp(lost: LostAttempt): boolean {
+    const queues = this.#queuesOf(lost);
+    const willWake = (endpoint: Endpoint): boolean =>
+      this.#queue.provenWakers.has(endpoint) && IN_QUEUE.has(lost.votes[endpoint.index]?.vote);
+    return queues.filter(willWake).length >= this.#queue.wakeUpsNeeded(queues);
+  }
+
+  #queuesOf({ queues }: LostAttempt): readonly Endpoint[] {
+    return this.#queue.endpoints.filter(({ index }) => has(queues, index));
   }
 
   /**
    * Sleeps until enough backends have woken the waiter, or until shortly after the first one has, but for at most
    * `delayMs`. Wake-ups that the waiter's own releases have caused are subject to exponential backoff.
    */
-  sleep(
-    delayMs: number,
-    interruption: Interruption,
-    mayHaveGranted: (endpoint: Endpoint) => boolean,
-  ): Promise<void> {
+  sleep(delayMs: number, interruption: Interruption, lost: LostAttempt): Promise<void> {
     const { system } = this.#queue;
     if (interruption.interrupted()) return Promise.resolve();
     // The clock may not advance by less, and the call would spin.
@@ -184,8 +185,8 @@ export class QueuedWait {
       };
       const check = (): void => {
         const now = system.now();
-        const { at, isOwn } = this.#nextTry(until, mayHaveGranted);
-        const isWoken = this.#isWoken(mayHaveGranted);
+        const { at, isOwn } = this.#nextTry(until, lost);
+        const isWoken = this.#isWoken(lost);
         if (isWoken || now >= at) {
           if (!isWoken && isOwn)
             this.#retryDelayMs = Math.min(2 * this.#retryDelayMs, MAX_SELF_WAKE_DELAY_MS);
@@ -202,7 +203,7 @@ export class QueuedWait {
   }
 
   /** When to retry, given the wake-ups so far. `isOwn` means that the waiter's own release caused the deciding one. */
-  #nextTry(until: Instant, mayHaveGranted: (endpoint: Endpoint) => boolean): { at: Instant; isOwn: boolean } {
+  #nextTry(until: Instant, { mayHaveGranted }: LostAttempt): { at: Instant; isOwn: boolean } {
     let at = until;
     let isOwn = false;
     for (const [endpoint, { at: wokenAt, inMs }] of this.#wakeUps) {
@@ -220,10 +221,10 @@ export class QueuedWait {
    * True if enough backends say that it is this waiter's turn. If all of them are only offering its own votes back,
    * an immediate retry would fare no better.
    */
-  #isWoken(mayHaveGranted: (endpoint: Endpoint) => boolean): boolean {
-    const { endpoints, wakeUpsNeeded } = this.#queue;
-    const waking = endpoints.filter((endpoint) => this.#wakeUps.get(endpoint)?.inMs === 0);
-    return waking.length >= wakeUpsNeeded && !waking.every(mayHaveGranted);
+  #isWoken(lost: LostAttempt): boolean {
+    const queues = this.#queuesOf(lost);
+    const waking = queues.filter((endpoint) => this.#wakeUps.get(endpoint)?.inMs === 0);
+    return waking.length >= this.#queue.wakeUpsNeeded(queues) && !waking.every(lost.mayHaveGranted);
   }
 
   leaveAfterWin(votes: readonly VoteReport[]): void {

@@ -99,9 +99,11 @@ export function createStage(
     readonly seed?: number;
     /** The indexes of the backends that have no wait queue. */
     readonly polled?: readonly number[];
+    /** The indexes of those whose wait queue is costly. */
+    readonly costly?: readonly number[];
   } = {},
 ): Stage {
-  const { n = 3, seed = 1, polled = [] } = options;
+  const { n = 3, seed = 1, polled = [], costly = [] } = options;
   const time = createVirtualTime({ seed, drain });
   let incarnations = 0;
   const aheadMs = Array.from({ length: n }, () => 0);
@@ -118,6 +120,8 @@ export function createStage(
     });
     // The server started long ago. So it doesn't look as if it had just restarted, and a test can set its clock back.
     runningMs = RUNNING_MS;
+    if (costly.includes(i))
+      return { ...backend, capabilities: { ...backend.capabilities, costlyWaitQueue: true } };
     if (!polled.includes(i)) return backend;
     const open: MemoryBackend["open"] = (deployment) => ({ ...backend.open(deployment), wakeUps: undefined });
     return { ...backend, open, capabilities: { ...backend.capabilities, wakes: false } };

@@ -11,12 +11,14 @@ import type { Backend } from "../../../../../src/core/store/backend.js";
 import { processSystem } from "../../../../../src/core/locker/time/system.js";
 import { instant } from "../../../../../src/core/protocol/time.js";
 import type { Endpoint } from "../../../../../src/core/locker/endpoint/endpoint.js";
+import type { LostAttempt } from "../../../../../src/core/locker/vote/outcome.js";
 import { createVirtualTime, faulty } from "../../../../../src/testing/index.js";
 import { ANY_DEPLOYMENT, createStage, drain, startedClient } from "../stage.js";
 import { captureWarnings } from "../../../../tools/capture-warnings.js";
 
 const LINK = { wakes: true, overdueInMs: () => 100, watch: () => () => undefined } as unknown as Endpoint;
 const NOBODY = { interrupted: () => false, listen: () => () => undefined };
+const REFUSED = { queues: 1, mayHaveGranted: () => false } as unknown as LostAttempt;
 const TICKETS = 12;
 
 function namesOf(random: number): readonly string[] {
@@ -95,7 +97,7 @@ describe("a sleep in the queue", () => {
     };
     void new WaitQueue([LINK], { backendsNeeded: 1 }, system)
       .enter("k", system.now())
-      ?.sleep(1e-12, NOBODY, () => false);
+      ?.sleep(1e-12, NOBODY, REFUSED);
     expect(started).toEqual([expect.closeTo(1, 6)]);
   });
 
@@ -105,7 +107,7 @@ describe("a sleep in the queue", () => {
     const wait = new WaitQueue([LINK], { backendsNeeded: 1 }, system).enter("k", system.now());
     wait?.woken(LINK, 100);
     wait?.ticket(1_500);
-    await time.until(wait?.sleep(1_000, NOBODY, () => false) ?? Promise.reject(), { limitMs: 2_000 });
+    await time.until(wait?.sleep(1_000, NOBODY, REFUSED) ?? Promise.reject(), { limitMs: 2_000 });
     expect(time.trueMs()).toBeLessThan(150);
   });
 });

@@ -1,0 +1,146 @@
+/** A busy key on backends like Redis, memcached and etcd: whom its waiters ask, and in which order they are served. */
+import { describe, expect, test } from "vitest";
+import { createStage, startedClient, type Client, type ClientOptions, type Stage } from "../../stage.js";
+
+const [REDIS, MEMCACHED, ETCD] = [0, 1, 2];
+const WORK_MS = 20;
+
+interface Fleet {
+  readonly stage: Stage;
+  readonly hosts: readonly Client[];
+}
+
+async function startFleet(options: ClientOptions = {}, hopsMs = [0.3, 0.5, 3]): Promise<Fleet> {
+  const stage = createStage({ polled: [MEMCACHED], costly: [ETCD] });
+  const hosts: Client[] = [];
+  while (hosts.length < 4) {
+    const host = await startedClient(stage, { fanOut: "auto", ttlMs: 30_000, ...options });
+    for (const [i, ms] of hopsMs.entries())
+      host.links[i]?.setDelay({ toMs: [ms / 2, ms], backMs: [ms / 2, ms] });
+    // So that it knows the latencies.
+    for (let i = 0; i < 10; i++) await stage.wait(host.locker.withLock("warm", () => stage.time.sleep(250)));
+    hosts.push(host);
+  }
+  return { stage, hosts };
+}
+
+/** Makes calls for one key for three seconds. Without `everyMs`, each host calls again as soon as it has released. */
+async function contend({ stage, hosts }: Fleet, everyMs?: number) {
+  const { time } = stage;
+  const grants: { readonly calledAtMs: number; readonly waitedMs: number }[] = [];
+  const call = ({ locker }: Client): Promise<void> => {
+    const calledAtMs = time.trueMs();
+    return locker.withLock("busy", () => {
+      grants.push({ calledAtMs, waitedMs: time.trueMs() - calledAtMs });
+      return time.sleep(WORK_MS);
+    });
+  };
+
+  const untilMs = time.trueMs() + 3_000;
+  const keepCalling = async (host: Client): Promise<void> => {
+    const calls: Promise<void>[] = [];
+    while (time.trueMs() < untilMs) {
+      calls.push(call(host));
+      await (everyMs === undefined ? calls.at(-1) : time.sleep(2 * everyMs * hosts.length * time.random()));
+    }
+    await Promise.all(calls);
+  };
+  await stage.wait(Promise.all(hosts.map(keepCalling)));
+
+  const overtakers = grants.map(({ calledAtMs }, i) =>
+    grants.slice(0, i).filter((each) => each.calledAtMs > calledAtMs),
+  );
+  return {
+    grants: grants.length,
+    longestWaitMs: Math.max(...grants.map(({ waitedMs }) => waitedMs)),
+    overtakenBy: Math.max(...overtakers.map(({ length }) => length)),
+  };
+}
+
+/** The number of tickets on each backend, while one host holds a key and the others have been waiting for `forMs`. */
+async function ticketsAfter({ stage, hosts: [holder, ...waiters] }: Fleet, forMs: number): Promise<number[]> {
+  await stage.wait((holder as Client).locker.acquire("held"));
+  for (const { locker } of waiters) locker.acquire("held", { waitMs: 60_000 }).catch(() => undefined);
+  await stage.time.advance(forMs);
+  const records = await Promise.all([REDIS, MEMCACHED, ETCD].map((i) => stage.session(i).inspect("held")));
+  return records.map(({ waiting }) => waiting?.tickets ?? 0);
+}
+
+function acquiresOn({ hosts }: Fleet, backend: number): number {
+  return hosts.reduce((sum, { links }) => sum + (links[backend]?.calls.acquire ?? 0), 0);
+}
+
+describe("while a cheap queue keeps the order", () => {
+  test.for([50, 5_000])("the costly one has no tickets after %i ms", async (forMs) => {
+    expect(await ticketsAfter(await startFleet(), forMs)).toEqual([3, 0, 0]);
+  });
+
+  test("most handovers do without the slow backend", async () => {
+    const fleet = await startFleet();
+    const before = acquiresOn(fleet, ETCD);
+    const { grants } = await contend(fleet, 33);
+    expect(acquiresOn(fleet, ETCD) - before).toBeLessThan(grants / 2);
+  });
+
+  test("a host that calls again at once doesn't go around it", async () => {
+    const { grants, overtakenBy } = await contend(await startFleet());
+    expect(overtakenBy).toBeLessThanOrEqual(3);
+    expect(grants).toBeGreaterThan(110);
+  });
+});
+
+describe.for<[string, ClientOptions, number[] | undefined]>([
+  ['fanOut is "all"', { fanOut: "all" }, undefined],
+  ["the backends are far away", {}, [20, 20, 25]],
+])("if %s", ([, options, hopsMs]) => {
+  test("waiters join every queue", async () => {
+    expect(await ticketsAfter(await startFleet(options, hopsMs), 500)).toEqual([3, 0, 3]);
+  });
+
+  test("they are served in order", async () => {
+    expect((await contend(await startFleet(options, hopsMs))).overtakenBy).toBeLessThanOrEqual(3);
+  });
+});
+
+describe("a majority is enough", () => {
+  test.for([
+    ["kill", REDIS],
+    ["kill", MEMCACHED],
+    ["kill", ETCD],
+    ["hang", REDIS],
+    ["hang", MEMCACHED],
+    ["hang", ETCD],
+  ] as const)("after a %s of backend %i", async ([fault, backend]) => {
+    const fleet = await startFleet();
+    void fleet.stage.time.sleep(1_000).then(() => fleet.hosts.map(({ links }) => links[backend]?.[fault]()));
+    expect((await contend(fleet, 66)).longestWaitMs).toBeLessThan(1_500);
+  });
+
+  const leaveOrphan = ({ stage }: Fleet): Promise<unknown> =>
+    stage.session(REDIS).acquire({ key: "busy", owner: "orphan", ttlMs: 60_000, proposal: 1n });
+
+  test("beside an orphan in the cheap queue's backend, even for calls that queue in their locker", async () => {
+    const fleet = await startFleet();
+    await leaveOrphan(fleet);
+    expect((await contend(fleet, 50)).longestWaitMs).toBeLessThan(1_000);
+  });
+
+  test.for([0, 5, 100])("beside an orphan, for a call that waits %i ms", async (waitMs) => {
+    const fleet = await startFleet();
+    await leaveOrphan(fleet);
+    for (const { locker } of [...fleet.hosts, ...fleet.hosts])
+      await fleet.stage.wait(locker.withLock("busy", { waitMs }, () => undefined));
+  });
+
+  test("beside an older waiter that can only reach the cheap queue", async () => {
+    const { stage, hosts } = await startFleet();
+    const [cutOff, ...others] = hosts as [Client, ...Client[]];
+    const lease = await stage.wait((others[0] as Client).locker.acquire("busy"));
+    cutOff.locker.acquire("busy", { waitMs: 60_000 }).catch(() => undefined);
+    await stage.time.advance(50);
+    for (const backend of [MEMCACHED, ETCD]) cutOff.links[backend]?.hang();
+    await stage.wait(lease.release());
+
+    expect((await contend({ stage, hosts: others }, 66)).longestWaitMs).toBeLessThan(1_500);
+  });
+});
