@@ -6,6 +6,6 @@ import { busyKey } from "./cases/traffic.mjs";
 export const COMPARISON = {
   "A free key on Redis, etcd and memcached": (tools) => latencyOn("mixed quorum", tools),
   "A free key on three Redis servers": (tools) => latencyOn("three Redis", tools),
-  "Three processes compete for one key": busyKey,
+  "Several processes compete for one key": busyKey,
   "One of three Redis servers hangs": hungServer,
 };

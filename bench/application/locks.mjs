@@ -1,6 +1,7 @@
 /** The locks that an application can wrap around its work. Each is imported on demand, so a process pays only for its own. */
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
 import { DELETE_OWN, openLibrary, OURS, RETRY_MS } from "../libraries.mjs";
 
 /** @typedef {{ kind: keyof typeof DRIVERS, url: string }} Server */
@@ -142,32 +143,43 @@ const BARE_STORES = {
   }),
 };
 
-/** Asks every server and waits for a majority. It has no token, renewal or retry. */
-function bareMajorityLock(clients, { servers }) {
+/** Asks every server and waits for a majority. It has no token or renewal, and retries like the other libraries that poll. */
+function bareMajorityLock(clients, { servers, waitMs }) {
   const stores = servers.map(({ kind }, i) => BARE_STORES[kind](clients[i]));
   let lastReleases = [];
+
+  /** Resolves to false if the key is held. */
+  async function tryUsing(key, job) {
+    const owner = randomUUID();
+    const acquires = stores.map(({ acquire }) => acquire(key, owner));
+    const hasWon = await hasMajority(acquires);
+    if (hasWon) await job();
+
+    lastReleases = stores.map(({ release }, i) =>
+      acquires[i].then((isGranted) => isGranted && release(key, owner)),
+    );
+    if (hasWon) assert.ok(await hasMajority(lastReleases));
+    return hasWon;
+  }
+
   return {
     async using(key, job) {
-      const owner = randomUUID();
-      const acquires = stores.map(({ acquire }) => acquire(key, owner));
-      await majorityOf(acquires);
-      await job();
-      lastReleases = stores.map(({ release }, i) => acquires[i].then(() => release(key, owner)));
-      await majorityOf(lastReleases);
+      const until = performance.now() + waitMs;
+      while (!(await tryUsing(key, job))) {
+        if (performance.now() >= until) throw new Error(`${key} is held`);
+        await sleep(RETRY_MS * (0.5 + Math.random()));
+      }
     },
     /** Waits for the slowest server to catch up. */
     drain: () => Promise.all(lastReleases),
   };
 }
 
-/** The keys are free and the servers healthy, so a single refusal is an error. */
-function majorityOf(votes) {
-  let missing = Math.floor(votes.length / 2) + 1;
+/** Resolves as soon as a majority of the votes agree. */
+function hasMajority(votes) {
+  const counts = { true: 0, false: 0 };
   return new Promise((resolve, reject) => {
-    const count = (isGranted) => {
-      assert.ok(isGranted);
-      if (--missing === 0) resolve();
-    };
-    for (const vote of votes) vote.then(count).catch(reject);
+    const count = (isGranted) => ++counts[isGranted] > votes.length / 2 && resolve(isGranted);
+    for (const vote of votes) vote.then(Boolean).then(count, reject);
   });
 }

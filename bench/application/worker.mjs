@@ -20,6 +20,8 @@ async function open(settings) {
 
   const [startedAt, cpuBefore] = [performance.now(), cpuMs()];
   lock = await openLock(settings);
+  // The same under another name, so that calls for free keys get their own rows.
+  lock.usingFree = lock.using;
   let firstLockMs;
   await lock.using(newKey(), async () => (firstLockMs = performance.now() - startedAt));
   await untilIdle();

@@ -3,12 +3,11 @@
  * queue that never drains.
  */
 import { createVirtualTime } from "../../dist/lib/testing/index.js";
-import { ADVISORY } from "../application/locks.mjs";
+import { ADVISORY, BARE_MAJORITY } from "../application/locks.mjs";
 import { startSetup } from "../application/setups.mjs";
 import { OURS } from "../libraries.mjs";
 import { median, quantile } from "../figures.mjs";
 
-const HOSTS = 3;
 const WAIT_MS = 500;
 const RUN_MS = 3_000;
 /** Opens the connections that waiters need, and runs the code for waiting. */
@@ -26,6 +25,16 @@ const WORKLOADS = [
     workMs: 20,
     rates: [15, 30, 40, 50],
     draw: (key) => ({ method: "using", args: [key] }),
+  },
+  {
+    titles: { using: "Mutex among free keys", usingFree: "Those free keys" },
+    setup: "mixed quorum",
+    peer: BARE_MAJORITY,
+    hosts: 4,
+    workMs: 20,
+    rates: [30, 60, 80],
+    draw: (key, random, number) =>
+      random() < 0.5 ? { method: "using", args: [key] } : { method: "usingFree", args: [`${key}:${number}`] },
   },
   {
     titles: { usingPermit: "Semaphore of 20" },
@@ -63,10 +72,16 @@ export function traffic(tools) {
   return measureWorkloads(WORKLOADS, tools);
 }
 
-/** The part of {@link traffic} for a run without arguments: a mutex that is held 80% of the time. */
+/** The part of {@link traffic} for a run without arguments: a mutex that is held most of the time, on two kinds of quorum. */
 export function busyKey(tools) {
-  const [mutex] = WORKLOADS;
-  return measureWorkloads([{ ...mutex, rates: [40] }], tools);
+  const [onRedis, onMixedQuorum] = WORKLOADS;
+  return measureWorkloads(
+    [
+      { ...onRedis, rates: [40] },
+      { ...onMixedQuorum, rates: [60] },
+    ],
+    tools,
+  );
 }
 
 async function measureWorkloads(workloads, tools) {
@@ -92,7 +107,7 @@ async function measureWorkload(workload, tools) {
   const fleets = [];
   for (const variant of libraries.flatMap(variantsOf)) {
     const hosts = await Promise.all(
-      Array.from({ length: HOSTS }, () => startApplication({ ...variant, waitMs: WAIT_MS })),
+      Array.from({ length: workload.hosts ?? 3 }, () => startApplication({ ...variant, waitMs: WAIT_MS })),
     );
     const warmUp = {
       rate: workload.rates.at(-1),

@@ -227,6 +227,7 @@ await describeWithAllServers(
         /^32 +bare majority lock +\d/m,
         /^32 +redlock +\d/m,
         /^Mutex .* quorum-lock +\d/m,
+        /^Mutex among free keys +mixed quorum .* bare majority lock +\d/m,
         /^hung +quorum-lock +\d/m,
       ])
         expect(run.stdout()).toMatch(row);
