@@ -15,6 +15,7 @@ import {
   fstatSync,
   openSync,
   readdirSync,
+  readFileSync,
   readSync,
   statSync,
   type Stats,
@@ -27,8 +28,14 @@ export const FOREIGN_TABLE = `SELECT name FROM sqlite_master
 
 export const USE_OWN_FILE = "give the locks a file of their own, or pass your open database to sqlite()";
 
-/** The native addons that contain a copy of SQLite. The query engine is Prisma's. */
-const SQLITE_ADDON = /(sqlite|libsql|sqlcipher|turso|query_engine).*\.node$/i;
+/** Every copy of SQLite contains this message. An addon's name proves nothing, since bundlers rename them. */
+const SQLITE_TEXT = "database disk image is malformed";
+/** Addons that only link to a copy. */
+const SQLITE_ADDON = /(sqlite|libsql|sqlcipher|turso).*\.node$/i;
+const addons = new Map<string, boolean>();
+
+/** The watches of all connections that are still open. */
+const watches = new Set<LogWatch>();
 
 /** Notices when a connection in WAL mode no longer shares its log with other processes. */
 export class LogWatch {
@@ -44,6 +51,9 @@ export class LogWatch {
       ifAvailable(() => existsSync("/proc/locks")) === true
         ? [new FileLock(path), new FileLock(`${path}-shm`)]
         : [];
+
+    if (watches.size === 0) process.on("beforeExit", spareReplacedLogs);
+    watches.add(this);
   }
 
   isShared(): boolean {
@@ -55,9 +65,20 @@ export class LogWatch {
     return (inodeOf(this.#log) ?? this.#inode) !== this.#inode;
   }
 
+  /** Only call this if the connection is closed too. */
   close(): void {
     for (const lock of this.#locks) lock.close();
+    watches.delete(this);
+    if (watches.size === 0) process.off("beforeExit", spareReplacedLogs);
   }
+}
+
+/**
+ * When a process runs out of work, the drivers close their connections, which deletes whichever log has the file's name. If that
+ * is another process's by now, its commits would be lost. An explicit exit, after all other listeners, skips that cleanup.
+ */
+function spareReplacedLogs(): void {
+  if ([...watches].some((watch) => watch.isReplaced)) process.once("exit", () => process.exit());
 }
 
 /** This process's lock on a file. Linux lists it under the descriptor through which it was taken. */
@@ -106,7 +127,16 @@ export function descriptorsOf(path: string): readonly number[] {
 export function hasOtherCopy(driver: string | undefined): boolean {
   const libraries = ifAvailable(loadedLibraries);
   if (libraries === undefined) return true;
-  return libraries.filter((file) => SQLITE_ADDON.test(file)).length > (driver === "node:sqlite" ? 0 : 1);
+  return libraries.filter(isSqliteAddon).length > (driver === "node:sqlite" ? 0 : 1);
+}
+
+function isSqliteAddon(file: string): boolean {
+  if (!file.endsWith(".node")) return false;
+  const isSqlite =
+    addons.get(file) ??
+    (SQLITE_ADDON.test(file) || ifAvailable(() => readFileSync(file).includes(SQLITE_TEXT)) !== false);
+  addons.set(file, isSqlite);
+  return isSqlite;
 }
 
 /** Those of all threads. */

@@ -3,9 +3,8 @@ import { accessSync, constants, existsSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { getEnvironmentData, setEnvironmentData } from "node:worker_threads";
 import { formatValue, InvalidConfigError, type ConfigPlace } from "../../core/errors/errors.js";
-import { fileOf, type DatabaseClass, type Row, type SqliteFile, type SqliteLike } from "./client.js";
+import { fileOf, type DatabaseClass, type SqliteFile, type SqliteLike } from "./client.js";
 import { descriptorsOf, FOREIGN_TABLE, hasOtherCopy, USE_OWN_FILE } from "./file-locks.js";
-import { ifAvailable } from "./host.js";
 
 interface Target extends Omit<SqliteFile, "open"> {
   readonly place: ConfigPlace;
@@ -41,8 +40,7 @@ export function openByPath(
   }
 
   try {
-    const table = isOnlyForLocks ? foreignTableIn(database) : undefined;
-    if (table !== undefined) throw shared(`it has the table ${table["name"]}`);
+    if (isOnlyForLocks && hasForeignTable(database)) throw shared("it has other tables");
     const file = fileOf(database);
     setEnvironmentData(acceptedAs, file.path);
     return { ...file, driver, isOnlyForLocks };
@@ -51,9 +49,20 @@ export function openByPath(
   }
 }
 
-/** If the file is busy or broken, the adapter looks again, and reports that. */
-function foreignTableIn(database: SqliteLike): Row | undefined {
-  return ifAvailable(() => database.prepare(FOREIGN_TABLE).all()[0] as Row | undefined);
+/**
+ * Prepares no statement, because libsql stays open until those are garbage-collected. By then, the application may have opened the
+ * file with its own driver. If the file is busy or broken, the adapter looks again, and reports that.
+ */
+function hasForeignTable(database: SqliteLike): boolean {
+  const constraint = "no_foreign_table";
+  try {
+    database.exec(`PRAGMA temp_store = MEMORY;
+      CREATE TEMP TABLE probe (name CONSTRAINT ${constraint} CHECK (name IS NULL));
+      INSERT INTO probe ${FOREIGN_TABLE}`);
+    return false;
+  } catch (error) {
+    return String(error).includes(constraint);
+  }
 }
 
 /** The operating system's error, which SQLite doesn't report. Undefined if the file is accessible. */

@@ -71,7 +71,7 @@ test('with synchronous: "full", that deletion is synced for locks too', async ({
   await session(sqlite(database, { synchronous: "full" })).status();
 
   const EXTRA = 3;
-  expect(opened[1]?.prepare("PRAGMA synchronous").all()).toEqual([{ synchronous: EXTRA }]);
+  expect(opened.at(-1)?.prepare("PRAGMA synchronous").all()).toEqual([{ synchronous: EXTRA }]);
 });
 
 test("a slow disk delays job records but no lock, and writes that miss a sync share the next one", async ({

@@ -6,6 +6,7 @@ import { promisify } from "node:util";
 import { expect } from "vitest";
 import { runtime } from "../../../scripts/runtimes.mjs";
 import { sqlite } from "../../../src/backends/sqlite.js";
+import { descriptorsOf } from "../../../src/backends/sqlite/file-locks.js";
 import { openLocker } from "../../../src/config/index.js";
 import { grant } from "../../tools/kit.js";
 import { test } from "./kit.js";
@@ -18,6 +19,7 @@ const REFUSED = { code: "BACKEND_UNSUPPORTED", message: expect.stringContaining(
 test.for([
   { way: "the renewal worker", outcome: /^ran$/ },
   { way: "a URL", outcome: /already has it open/ },
+  { way: "a URL, after a bundler has renamed its addon", outcome: /already has it open/ },
   { way: "a URL that is opened first", outcome: /has the table orders/ },
   { way: "a URL that has been used before", outcome: /has the table orders/ },
   { way: "a locker that is closed first", outcome: /^ran$/ },
@@ -34,7 +36,7 @@ test("a file with other tables is refused by URL, except in the CLI", async ({ p
 
   await expect(openLocker({ backends: [url], file: false, env: {} })).rejects.toMatchObject({
     code: "INVALID_CONFIG",
-    message: expect.stringContaining("has the table orders"),
+    message: expect.stringContaining("has other tables"),
   });
   const command = ["run", "--backend", url, "--key", "k", "--", "echo", "ran"];
   expect((await run(process.execPath, [CLI, ...command])).stdout).toBe("ran\n");
@@ -51,6 +53,44 @@ test.runIf(process.platform === "linux").for(["", "-shm"])(
       await expect(grant(each, "after")).rejects.toMatchObject(REFUSED);
   },
 );
+
+test.runIf(process.platform === "linux")("a refused file is closed at once", async ({ path }) => {
+  const create = `const database = new (require("libsql"))(process.argv[1]);
+    database.exec("PRAGMA journal_mode = WAL; CREATE TABLE orders (id)");`;
+  await run(process.execPath, ["-e", create, path]);
+
+  await expect(openLocker({ backends: [`sqlite:${path}`], file: false, env: {} })).rejects.toThrow(
+    "other tables",
+  );
+  expect(descriptorsOf(path)).toEqual([]);
+});
+
+test.for(["closes its locker", "leaves it open"])(
+  "a process that %s and ends doesn't delete the log that has replaced its own",
+  async (how, { path }) => {
+    const script = `
+      const { openLocker } = await import("quorum-lock/config");
+      const { rmSync, writeFileSync } = await import("node:fs");
+      const [, path, how] = process.argv;
+      const locker = await openLocker({ backends: ["sqlite:" + path], file: false, env: {} });
+      await locker.withLock("k", () => undefined);
+      rmSync(path + "-wal");
+      writeFileSync(path + "-wal", "another process's commits");
+      if (how === "closes its locker") await locker.close();
+      process.on("exit", () => console.log("listened"));`;
+    const { stdout } = await run(await runtime("node"), ["--input-type=module", "-e", script, path, how]);
+    expect(stdout).toBe("listened\n");
+    expect(readFileSync(`${path}-wal`, "utf8")).toBe("another process's commits");
+  },
+);
+
+test("a database is refused if its constructor would open another copy of SQLite", ({ path, database }) => {
+  const application = database(path);
+  const statement = application.prepare.bind(application);
+  class OtherStatement {}
+  const prepare = (sql: string) => (sql === "SELECT 1" ? new OtherStatement() : statement(sql));
+  expect(() => sqlite(Object.assign(application, { prepare }))).toThrow("default addon");
+});
 
 test("no lock is written to a deleted log", async ({ path, ready }) => {
   const opened = await ready(path);

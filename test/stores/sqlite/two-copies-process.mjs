@@ -1,13 +1,21 @@
 // An application that uses libsql on a Node with its own SQLite. It locks in its database, and prints what
 // became of the lock, and how many of its two orders another process can see.
 import { execFileSync } from "node:child_process";
-import Database from "libsql";
+import { copyFileSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { sqlite } from "../../../dist/backends/sqlite.js";
 import { openLocker } from "../../../dist/config/index.js";
 import { reopen } from "../../../dist/config/reopen.js";
 import { createLocker } from "../../../dist/index.js";
 
 const [, , path, way] = process.argv;
+if (way.includes("renamed")) {
+  const dlopen = process.dlopen.bind(process);
+  const renamed = join(dirname(path), "3f2a9c.node");
+  process.dlopen = (module, file) => (copyFileSync(file, renamed), dlopen(module, renamed));
+}
+const { default: Database } = await import("libsql");
+
 const byUrl = () => openLocker({ backends: [`sqlite:${path}`], file: false, env: {} });
 const early = way.endsWith("first") ? await byUrl() : undefined;
 if (way === "a URL that has been used before") await lock();
