@@ -10,8 +10,8 @@
  * call that is about to leave, and the backends would work for nobody. So the newest goes first, unless the oldest has clearly
  * outlasted those that gave up, as a job does among request handlers.
  *
- * But one job that gives up sets a bar that no other job can pass. So once the oldest call has waited for a few
- * seconds, it gets a fixed share of the turns in any case, and nobody starves.
+ * But one job that gives up sets a bar that no other job can pass. So a fixed share of the turns goes to the oldest call that we
+ * know to be a job, or else to the oldest of all, once it has waited for a few seconds.
  */
 import { elapsedMs, latest, type Instant, type System, type Timer } from "../../protocol/time.js";
 import { Deadline } from "../time/deadline.js";
@@ -42,6 +42,8 @@ export class AttemptQueue {
   readonly #delays: ServerDelays;
   /** By place, in order of arrival. */
   readonly #waiting = new Map<number, Waiter>();
+  /** Those among them that get the share from the start. */
+  readonly #favored = new Map<number, Waiter>();
   /** No waiter has a higher place. */
   #lastPlace = 0;
   #lastAdmitted: Waiter | undefined;
@@ -77,7 +79,12 @@ export class AttemptQueue {
   }
 
   /** Resolves to true with a slot, or to false once no time is left, or after an interruption. */
-  enter(call: object, leftMs: () => number, interruption: Interruption): Promise<boolean> {
+  enter(
+    call: object,
+    leftMs: () => number,
+    interruption: Interruption,
+    isFavored: boolean,
+  ): Promise<boolean> {
     if (interruption.interrupted()) return Promise.resolve(false);
     if (this.tryEnter()) return Promise.resolve(true);
 
@@ -88,6 +95,7 @@ export class AttemptQueue {
         deadline.cancel();
         stopListening();
         this.#waiting.delete(place);
+        this.#favored.delete(place);
         resolve(hasSlot);
       };
       const giveUp = (): void => {
@@ -97,7 +105,9 @@ export class AttemptQueue {
       };
       const deadline = new Deadline(this.#system, { since, deadlineMs: leftMs(), moreMs: leftMs }, giveUp);
       const stopListening = interruption.listen(giveUp);
-      this.#waiting.set(place, { place, call, since, admit: () => settle(true) });
+      const waiter = { place, call, since, admit: () => settle(true) };
+      this.#waiting.set(place, waiter);
+      if (isFavored) this.#favored.set(place, waiter);
     });
   }
 
@@ -190,15 +200,16 @@ export class AttemptQueue {
   }
 
   #next(): Waiter | undefined {
-    const now = this.#system.now();
     const [oldest] = this.#waiting.values();
-    if (oldest === undefined || this.#patience.isOutlasted(oldest.since, now)) return oldest;
-
     const sameCall = this.#restOfTurn();
-    if (sameCall !== undefined) return sameCall;
+    if (oldest === undefined || sameCall !== undefined) return sameCall;
 
-    const hasShare = elapsedMs(oldest.since, now) >= SHARE.afterMs;
-    return hasShare && ++this.#turns % SHARE.oneTurnIn === 0 ? oldest : this.#newest();
+    const now = this.#system.now();
+    const [favored] = this.#favored.values();
+    const hasShare = favored !== undefined || elapsedMs(oldest.since, now) >= SHARE.afterMs;
+    if (hasShare && ++this.#turns % SHARE.oneTurnIn === 0) return favored ?? oldest;
+
+    return this.#patience.isOutlasted(oldest.since, now) ? oldest : this.#newest();
   }
 
   /**
