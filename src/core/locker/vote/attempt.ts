@@ -429,7 +429,7 @@ export class RunningAttempt implements Caller, Undecided, EndpointRequest<Acquir
     const isOutdated = failure === "outdated" || hasQuorumChanged || this.#splitBrainCheck.hasOutdatedReplies;
 
     locks.stage = "released";
-    locks.mayPassForHolder = !isCanceled && !this.#hasMetRival;
+    locks.mayPassForHolder = !this.#hasMetRival;
     const ticket = isCanceled ? undefined : this.#ticketAt(now);
     // A doubted refusal has locked nothing. Releasing it would make the next attempt doubt too, without end.
     const mayBeLocked = difference(touched(locks), this.#doubted);

@@ -358,3 +358,18 @@ test("a grant that arrives while the locker is closing is released", async () =>
   await stage.wait(locker.close());
   expect(await stage.owners("key")).toEqual([undefined, undefined, undefined]);
 });
+
+test("the locks of an aborted call don't pass for a holder's", async () => {
+  const { stage, locker, links } = await startedStage();
+  const abort = new AbortController();
+  for (const link of links) link.setDelay({ toMs: [1, 1], backMs: [200, 200] });
+  const aborted = locker.acquire("key", { signal: abort.signal }).catch(() => undefined);
+  await stage.time.advance(5);
+
+  for (const link of links) link.setDelay(SLOW);
+  abort.abort();
+  await stage.time.advance(1);
+  for (const link of links) link.setDelay(QUICK);
+  expect(await stage.wait(locker.tryAcquire("key"))).toBeDefined();
+  await stage.wait(aborted);
+});
