@@ -59,6 +59,7 @@ import type { LockerCore } from "../locker/core.js";
 import { unlessHeld } from "../locker/report/acquire-failure.js";
 import { ReadinessCheck } from "./readiness-check.js";
 import type { LockerStatus } from "./status.js";
+import { OrderCheck } from "../locker/wait/order-check.js";
 import { WaitQueue } from "../locker/wait/wait-queue.js";
 import { createInterruption, NEVER, sleep } from "../locker/time/interruption.js";
 import { Wait } from "../locker/time/wait.js";
@@ -136,6 +137,7 @@ export class QuorumLocker implements Locker {
         queueDelayMs: () => quorumDelayMs(core, "queueDelayMs"),
       }),
       waitQueue: new WaitQueue(endpoints, core.membership, system),
+      orderCheck: new OrderCheck(core),
       holders: new Holders(this.#core),
       onGrant: () => this.#readiness.onGrant(),
       onRefusal: () => this.#readiness.retestRefusedWrites(),

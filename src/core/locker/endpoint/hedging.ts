@@ -8,7 +8,7 @@
 import { after, instant, type System } from "../../protocol/time.js";
 import type { ResolvedOptions } from "../../options/locker.js";
 import type { Endpoint } from "./endpoint.js";
-import { add, has, NO_ENDPOINTS, type EndpointSet } from "./endpoint-set.js";
+import { add, difference, has, intersection, NO_ENDPOINTS, type EndpointSet } from "./endpoint-set.js";
 
 export interface Hedged {
   readonly hasWon: boolean;
@@ -27,6 +27,8 @@ export interface Deferral {
 export interface Hedging {
   /** The members that have a working wait queue, unless it is a costly one. */
   cheapQueues(): EndpointSet;
+  /** True if some members are deferred, among them every costly queue, and none of `queues`. */
+  leavesOrderTo(queues: EndpointSet, deferred: EndpointSet): boolean;
   /**
    * Chooses the members that an attempt need not ask yet. Returns undefined if it must ask all of them. A waiter passes the
    * `queues` that it must ask first.
@@ -68,6 +70,7 @@ export function createHedging(
   membership: { readonly allVote: boolean; readonly quorum: number },
 ): Hedging {
   const deferrable = endpoints.length - quorum;
+  const costly = setOf(endpoints.filter(hasCostlyQueue));
   const costlyFirst = endpoints.toSorted((a, b) => Number(hasCostlyQueue(b)) - Number(hasCostlyQueue(a)));
   /** Shared by attempts that start at about the same time, so that their requests can be batched. */
   let deferred: EndpointSet = NO_ENDPOINTS;
@@ -103,7 +106,13 @@ export function createHedging(
   function chooseBeside(queues: EndpointSet): EndpointSet {
     const others = costlyFirst.filter(({ index }) => !has(queues, index));
     if (queues === NO_ENDPOINTS || others.length < deferrable || !areAllVoting()) return NO_ENDPOINTS;
-    return slowestOf(others);
+    const chosen = slowestOf(others);
+    return leavesOrderTo(queues, chosen) ? chosen : NO_ENDPOINTS;
+  }
+
+  function leavesOrderTo(queues: EndpointSet, chosen: EndpointSet): boolean {
+    const fits = intersection(queues, chosen) === NO_ENDPOINTS && difference(costly, chosen) === NO_ENDPOINTS;
+    return fits && chosen !== NO_ENDPOINTS;
   }
 
   /** The arithmetic here assumes that the endpoint list and its quorum match the membership. */
@@ -142,6 +151,8 @@ export function createHedging(
   }
 
   return {
+    leavesOrderTo,
+
     cheapQueues() {
       let queues = NO_ENDPOINTS;
       for (const each of endpoints)
@@ -165,7 +176,7 @@ function setOf(endpoints: readonly Endpoint[]): EndpointSet {
   return endpoints.reduce((set, { index }) => add(set, index), NO_ENDPOINTS);
 }
 
-function hasCostlyQueue({ backend }: Endpoint): boolean {
+export function hasCostlyQueue({ backend }: Endpoint): boolean {
   return backend.capabilities.costlyWaitQueue === true;
 }
 

@@ -446,7 +446,7 @@ export class RunningAttempt implements Caller, Undecided, EndpointRequest<Acquir
       tally,
       votes,
       queues,
-      isRefusalUnbacked: this.#fanOut.isRefusalUnbacked(tally),
+      queueTrouble: this.#fanOut.queueTrouble(tally),
       tooLateMs: wasTooLate(tally, votes, now) ? elapsedMs(startedAt, now) : undefined,
       overrunMs: this.#deadline.overrunMs,
       mayHaveGranted: ({ index }) => mayHaveGranted(answers[index]),

@@ -5,13 +5,16 @@
  * 1. **An attempt first asks only a quorum,** if `endpoint/hedging.ts` finds one that is near and healthy. It asks the deferred
  *    members at once if it loses a vote, and a little later if it is still undecided. After a win, they only get a copy
  *    if the lock lasts.
- * 2. **A waiter's quorum includes every cheap wait queue, and only those get its ticket.** On Redis, etcd and memcached, that keeps
- *    etcd out of a busy key's path. If there is no such quorum, the waiter asks all members, and joins every queue. A queue
- *    that hadn't seen all tickets would give turns in another order: on three Redis servers, waits took 30 times as long.
+ * 2. **A waiter's quorum includes every cheap wait queue, and no costly one.** On Redis, etcd and memcached, that keeps etcd out of a
+ *    busy key's path. If there is no such quorum, the waiter asks all members, and joins every queue. A queue that hadn't
+ *    seen all tickets would give turns in another order: on three Redis servers, waits took 30 times as long.
  * 3. **A waiter doesn't go around the queues that have refused it.** Suppose A reserves the key for an older waiter, and B has no
  *    queue. With C's vote, every newcomer would overtake that waiter.
- * 4. **A majority stays enough.** A's refusal may be due to an orphan, or to a waiter that can only reach A. So if no quorum backs
- *    it, a call only heeds it for a moment. Then it asks all members, and their queues keep the order.
+ * 4. **Where the cheap queues fail to keep the order, waiters use all queues,** so that a majority stays enough. There are
+ *    three signs of that:
+ *    - No quorum backs A's refusal, even after a moment. A may have an orphan, or a waiter that can reach nobody else.
+ *    - A gives a waiter its turn, but a host that didn't heed A has taken B and C.
+ *    - C's queue has an older waiter than the one that has just won. Its host may be cut off from A (`wait/order-check.ts`).
  */
 import type { AcquireReply } from "../../store/backend.js";
 import { isEnough } from "../../protocol/quorum.js";
@@ -39,28 +42,40 @@ import { confirmation, type AttemptLocks } from "./attempt-locks.js";
  */
 export type Approach = "quorum" | "newcomer" | "waiter" | "all";
 
+/** The signs of rule 4 that a lost attempt can show. */
+export type QueueTrouble = "none" | "unbacked" | "bypassed";
+
 export interface CallState {
   readonly hasTicket: boolean;
   /** The call may take a ticket, and its wait isn't over. */
   readonly waitsInTurn: boolean;
-  /** This is the call's last try, and the locker's latest attempt has lost. Asking a quorum would probably just add a round trip. */
-  readonly expectsRivals: boolean;
-  /** See rule 4. */
-  readonly goesAroundQueues: boolean;
+  /** The locker's latest attempts suggest that asking a quorum would be of no use. */
+  readonly expectsTrouble: boolean;
 }
 
-export function approachOf({ hasTicket, waitsInTurn, expectsRivals, goesAroundQueues }: CallState): Approach {
-  if (goesAroundQueues) return "all";
-  if (waitsInTurn) return hasTicket ? "waiter" : "newcomer";
-  return hasTicket || expectsRivals ? "all" : "quorum";
-}
+/** Chooses the approach for each attempt of one call. */
+export class CallFanOut {
+  #trouble: QueueTrouble = "none";
 
-/**
- * For how much longer a call heeds a refusal that no quorum backs (rule 4). It counts from the call's start, so that the calls in
- * the local queue spend this time together. One after the other, they would time out.
- */
-export function heedsQueuesForMs({ ofCall }: Wait): number {
-  return Math.max(0, Math.min(MAX_HEED_MS, HEED_FRACTION * ofCall.limitMs) - ofCall.waitedMs());
+  approach({ hasTicket, waitsInTurn, expectsTrouble }: CallState): Approach {
+    if (expectsTrouble || this.#trouble !== "none") return "all";
+    if (waitsInTurn) return hasTicket ? "waiter" : "newcomer";
+    return hasTicket ? "all" : "quorum";
+  }
+
+  /** Applies rule 4 to a waiter's loss. Returns how long the waiter may sleep at most, since no wake-up may come. */
+  afterLoss(trouble: QueueTrouble, { ofCall }: Wait): number {
+    // A waiter that went back to the cheap queues would be bypassed again.
+    if (this.#trouble === "bypassed") return Infinity;
+
+    // This counts from the call's start. If the calls in the local queue spent this time one by one, they would time out.
+    const heedMs = Math.min(MAX_HEED_MS, HEED_FRACTION * ofCall.limitMs) - ofCall.waitedMs();
+    if (trouble === "unbacked" && heedMs > 0) return heedMs;
+
+    const isNew = this.#trouble === "none" && trouble !== "none";
+    this.#trouble = trouble;
+    return isNew ? 0 : Infinity;
+  }
 }
 
 /** Every handover briefly looks like an orphan. This outlasts two reservations. */
@@ -79,7 +94,7 @@ export class AttemptFanOut implements Hedged {
   readonly #core: LockerCore;
   readonly #locks: AttemptLocks;
   readonly #attempt: Attempt;
-  /** The cheap queues, if the first quorum includes all of them. They then keep the order alone. */
+  /** The cheap queues, if the first quorum fits rule 2. They then keep the order alone. */
   #keepers: EndpointSet = NO_ENDPOINTS;
 
   constructor(core: LockerCore, locks: AttemptLocks, attempt: Attempt, startedAt: Instant) {
@@ -105,7 +120,7 @@ export class AttemptFanOut implements Hedged {
         ? undefined
         : hedging.defer(this, deadlineMs, approach === "waiter" ? queues : undefined);
     const deferred = deferral?.deferred ?? NO_ENDPOINTS;
-    if (deferral !== undefined && intersection(queues, deferred) === NO_ENDPOINTS) this.#keepers = queues;
+    if (hedging.leavesOrderTo(queues, deferred)) this.#keepers = queues;
 
     this.#locks.deferral = deferral;
     this.#locks.untouched = deferred;
@@ -138,16 +153,12 @@ export class AttemptFanOut implements Hedged {
     return keepers !== NO_ENDPOINTS && states.every((state, i) => !has(keepers, i) || matches(state));
   }
 
-  /** True if the cheap queues have all refused, but are no quorum, even with the members that show the same lock (rule 4). */
-  isRefusalUnbacked({ rule, states, votes }: Tally): boolean {
-    const queues = this.#core.hedging.cheapQueues();
-    if (queues === NO_ENDPOINTS || states.some((state, i) => has(queues, i) && state !== "held"))
-      return false;
-
-    const fences = votes.map((vote) => (vote?.kind === "held" ? vote.holderFence : undefined));
-    const queueFences = fences.filter((fence, i) => fence !== undefined && has(queues, i));
-    const refuses = fences.map((fence, i) => has(queues, i) || queueFences.includes(fence));
-    return !isEnough(rule, refuses, (each) => each);
+  /** For an attempt that has lost. */
+  queueTrouble(tally: Tally): QueueTrouble {
+    const { states } = tally;
+    if (this.#areKeepers(states, (state) => state === "granted") && states.includes("held"))
+      return "bypassed";
+    return isUnbacked(tally, this.#core.hedging.cheapQueues()) ? "unbacked" : "none";
   }
 
   askDeferred(): void {
@@ -191,4 +202,14 @@ export class AttemptFanOut implements Hedged {
 
 function mayRefuse(state: VoteState): boolean {
   return state === "held" || state === "unanswered";
+}
+
+/** True if the queues have all refused, but are no quorum, even with the members that show the same lock. */
+function isUnbacked({ rule, states, votes }: Tally, queues: EndpointSet): boolean {
+  if (queues === NO_ENDPOINTS || states.some((state, i) => has(queues, i) && state !== "held")) return false;
+
+  const fences = votes.map((vote) => (vote?.kind === "held" ? vote.holderFence : undefined));
+  const queueFences = fences.filter((fence, i) => fence !== undefined && has(queues, i));
+  const refuses = fences.map((fence, i) => has(queues, i) || queueFences.includes(fence));
+  return !isEnough(rule, refuses, (each) => each);
 }

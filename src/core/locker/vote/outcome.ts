@@ -6,6 +6,7 @@ import type { QuorumLockError, VoteReport } from "../../errors/errors.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
 import type { EndpointSet } from "../endpoint/endpoint-set.js";
 import type { AttemptLocks } from "./attempt-locks.js";
+import type { QueueTrouble } from "./fan-out.js";
 
 export type AttemptOutcome = { readonly kind: "won"; readonly grant: WonAttempt } | LostAttempt;
 
@@ -33,8 +34,7 @@ export interface LostAttempt {
   readonly votes: readonly VoteReport[];
   /** The endpoints whose wait queues the attempt has used. */
   readonly queues: EndpointSet;
-  /** See rule 4 in `fan-out.ts`. */
-  readonly isRefusalUnbacked: boolean;
+  readonly queueTrouble: QueueTrouble;
   /** If grants came in, and only the time limit kept them from winning: how long the attempt had taken by then. */
   readonly tooLateMs: number | undefined;
   /** How long after its time limit the attempt ended. It is negative or about 0 unless the process was blocked. */

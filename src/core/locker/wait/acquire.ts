@@ -24,7 +24,7 @@ import { warnIfQuorumLost } from "../query/outage-warnings.js";
 import { anyOf, either, sleep, throwIfInterrupted, type Interruption } from "../time/interruption.js";
 import { Wait } from "../time/wait.js";
 import { RunningAttempt, type AttemptRequest } from "../vote/attempt.js";
-import { approachOf, heedsQueuesForMs } from "../vote/fan-out.js";
+import { CallFanOut } from "../vote/fan-out.js";
 import {
   isRefusal,
   type Acquired,
@@ -37,6 +37,7 @@ import { acquireError, overloadError } from "./acquire-error.js";
 import type { AttemptQueue } from "./attempt-queue.js";
 import { HolderAge } from "./holder-age.js";
 import type { LocalQueue } from "./local-queue.js";
+import type { OrderCheck } from "./order-check.js";
 import { neededDials, RetryWindow } from "./retry-window.js";
 import type { QueuedWait, WaitQueue } from "./wait-queue.js";
 
@@ -49,6 +50,7 @@ export interface AcquireContext {
   readonly localQueue: LocalQueue;
   readonly attemptQueue: AttemptQueue;
   readonly waitQueue: WaitQueue;
+  readonly orderCheck: OrderCheck;
   readonly localLease: (key: string) => LocalLease | undefined;
   readonly holders: Holders;
   readonly onGrant: () => void;
@@ -82,12 +84,11 @@ class Acquisition {
   readonly #interruption: Interruption;
   /** For how long a vote counts on one durable server. 0 in every other setup. */
   readonly #lateVoteMs: number;
+  readonly #fanOut = new CallFanOut();
   #attempts = 0;
   #lastAttemptMs = 0;
   /** The call's place in the backends' wait queues. */
   #queued: QueuedWait | undefined;
-  /** See rule 4 in `vote/fan-out.ts`. */
-  #goesAroundQueues = false;
   #holderAge: HolderAge | undefined;
 
   constructor(context: AcquireContext, key: string, options: ResolvedAcquire, wait: Wait) {
@@ -209,7 +210,7 @@ class Acquisition {
   }
 
   #request(sentAt: Instant): AttemptRequest {
-    const { core, attemptQueue, waitQueue } = this.#context;
+    const { core, attemptQueue, waitQueue, orderCheck } = this.#context;
     const { ttlMs, ownerSuffix, signal } = this.#options;
     const queued = this.#queued;
     const waitLeftMs = this.#wait.leftMs(sentAt);
@@ -223,11 +224,13 @@ class Acquisition {
       moreMs: () => Math.max(this.#lateVoteLeftMs(sentAt), this.#backlogLeftMs(sentAt)),
       lateVoteMs,
       waitLeftMs: queued === undefined ? Math.max(waitLeftMs, this.#wait.ofCall.leftMs(sentAt)) : waitLeftMs,
-      approach: approachOf({
+      approach: this.#fanOut.approach({
         hasTicket: queued !== undefined,
         waitsInTurn: waitLeftMs > 0 && this.#caller.waits !== "standby",
-        expectsRivals: waitLeftMs === 0 && waitQueue.lastAttemptWasLost,
-        goesAroundQueues: this.#goesAroundQueues,
+        expectsTrouble:
+          waitLeftMs === 0
+            ? waitQueue.lastAttemptWasLost
+            : queued !== undefined && orderCheck.hasFailed(sentAt),
       }),
       ticket: queued?.ticket(Math.min(Math.max(1, waitLeftMs), ticketMs(core.resolved.retry))),
       onHeldLate: queued && ((endpoint: Endpoint) => queued.leave((each) => each === endpoint)),
@@ -318,24 +321,12 @@ class Acquisition {
       holderAgeMs: (this.#holderAge ??= new HolderAge()).observe(lost.tally, system.now()),
       isStandby: this.#caller.waits === "standby",
     };
-    const wantedMs = Math.min(
-      backoffMs(resolved.retry, lost.tally, state, system.random()),
-      this.#heed(lost),
-    );
-    const delayMs = Math.min(Math.max(wantedMs, atLeastMs), this.#waitLeftMs());
+    const wantedMs = backoffMs(resolved.retry, lost.tally, state, system.random());
+    const atMostMs = queued === undefined ? Infinity : this.#fanOut.afterLoss(lost.queueTrouble, this.#wait);
+    const delayMs = Math.min(Math.max(Math.min(wantedMs, atMostMs), atLeastMs), this.#waitLeftMs());
 
     if (queued === undefined) return sleep(system, delayMs, this.#interruption);
     return queued.sleep(delayMs, this.#interruption, lost);
-  }
-
-  /** Applies rule 4 of `vote/fan-out.ts`, and returns the longest delay that it allows. An orphan wakes nobody. */
-  #heed({ isRefusalUnbacked }: LostAttempt): number {
-    const hasGoneAround = this.#goesAroundQueues;
-    const heedMs = heedsQueuesForMs(this.#wait);
-    this.#goesAroundQueues = isRefusalUnbacked && this.#queued !== undefined && heedMs === 0;
-
-    if (!isRefusalUnbacked || this.#queued === undefined || hasGoneAround) return Infinity;
-    return Math.max(heedMs, this.#core.resolved.retry.minDelayMs);
   }
 
   // Ending
@@ -348,9 +339,10 @@ class Acquisition {
   }
 
   #accept(grant: WonAttempt): Acquired {
-    const { waitQueue, onGrant } = this.#context;
+    const { waitQueue, orderCheck, onGrant } = this.#context;
     onGrant();
     if (this.#attempts === 1) waitQueue.lastKeyWasHeld = false;
+    else if (this.#queued !== undefined) orderCheck.afterWait(this.#key, this.#queued.since);
     this.#queued?.leaveAfterWin(grant.votes());
     this.#queued = undefined;
     return { grant, attempts: this.#attempts };

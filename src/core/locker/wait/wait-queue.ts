@@ -132,6 +132,11 @@ export class QueuedWait {
     this.#ticket = ticket;
   }
 
+  /** See `Ticket.since`. */
+  get since(): bigint {
+    return this.#ticket.since;
+  }
+
   /**
    * The ticket for one attempt. Discards the wake-ups that this attempt acts on, and keeps those that are not due
    * yet.

@@ -102,6 +102,37 @@ describe.for<[string, ClientOptions, number[] | undefined]>([
   });
 });
 
+describe("waiters use the costly queue too", () => {
+  test("if they must ask its backend anyway", async () => {
+    expect(await ticketsAfter(await startFleet({}, [0.3, 8, 0.5]), 500)).toEqual([3, 0, 3]);
+  });
+
+  test("once a host that is far from the cheap queue has taken their turn", async () => {
+    const fleet = await startFleet();
+    fleet.hosts[0]?.links[REDIS]?.setDelay({ toMs: [10, 10], backMs: [10, 10] });
+    expect((await contend(fleet)).overtakenBy).toBeLessThanOrEqual(6);
+  });
+
+  test("for a few seconds after they have overtaken a waiter that only it knows", async () => {
+    const fleet = await startFleet();
+    const etcd = fleet.stage.session(ETCD);
+    const request = { key: "busy", ttlMs: 60_000, proposal: 1n };
+    await etcd.acquire({ ...request, owner: "holder" });
+    await etcd.acquire({ ...request, owner: "cut off", ticket: { id: "1", since: 1n, waitsMs: 60_000 } });
+    const asksPerGrant = async (): Promise<number> => {
+      const before = acquiresOn(fleet, ETCD);
+      const { grants } = await contend(fleet);
+      return (acquiresOn(fleet, ETCD) - before) / grants;
+    };
+    expect(await asksPerGrant()).toBeGreaterThan(1.5);
+
+    await etcd.leave?.("busy", "1");
+    await etcd.release("busy", "holder");
+    await fleet.stage.time.advance(5_000);
+    expect(await asksPerGrant()).toBeLessThan(1);
+  });
+});
+
 describe("a majority is enough", () => {
   test.for([
     ["kill", REDIS],
