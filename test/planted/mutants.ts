@@ -28,6 +28,7 @@ const BOOTSTRAPPER = "src/core/locker/membership/bootstrapper";
 const MEMBERSHIP_VIEW = "src/core/locker/membership/view";
 const RECONFIGURATION = "src/core/protocol/reconfiguration";
 const RUNNING_ATTEMPT = "src/core/locker/vote/attempt";
+const FAN_OUT = "src/core/locker/vote/fan-out";
 const LEASE = "src/core/locker/hold/held-lease";
 const RENEWER = "src/core/locker/hold/renewer";
 const EXTENDER = "src/core/locker/renewal-worker/worker-extender";
@@ -582,7 +583,7 @@ const PLANTED: readonly Planted[] = [
   },
   {
     name: "a late copy gets no release",
-    file: RUNNING_ATTEMPT,
+    file: FAN_OUT,
     find: "locks.untouched = difference(locks.untouched, due);",
     put: "if (!this.hasWon) locks.untouched = difference(locks.untouched, due);",
     seenBy: ["leaks"],
@@ -989,7 +990,7 @@ const PLANTED: readonly Planted[] = [
   },
   {
     name: "backends that were asked later get no release",
-    file: RUNNING_ATTEMPT,
+    file: FAN_OUT,
     find: "locks.untouched = difference(locks.untouched, due);",
     put: "",
     seenBy: ["leaks"],

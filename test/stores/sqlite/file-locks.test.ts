@@ -87,8 +87,7 @@ test.for(["closes its locker", "leaves it open"])(
 test("a database is refused if its constructor would open another copy of SQLite", ({ path, database }) => {
   const application = database(path);
   const statement = application.prepare.bind(application);
-  class OtherStatement {}
-  const prepare = (sql: string) => (sql === "SELECT 1" ? new OtherStatement() : statement(sql));
+  const prepare = (sql: string) => (sql === "SELECT 1" ? {} : statement(sql));
   expect(() => sqlite(Object.assign(application, { prepare }))).toThrow("default addon");
 });
 

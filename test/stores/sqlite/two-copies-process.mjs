@@ -1,8 +1,10 @@
 // An application that uses libsql on a Node with its own SQLite. It locks in its database, and prints what
 // became of the lock, and how many of its two orders another process can see.
 import { execFileSync } from "node:child_process";
-import { copyFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { randomUUID } from "node:crypto";
+import { copyFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { sqlite } from "../../../dist/backends/sqlite.js";
 import { openLocker } from "../../../dist/config/index.js";
 import { reopen } from "../../../dist/config/reopen.js";
@@ -11,7 +13,8 @@ import { createLocker } from "../../../dist/index.js";
 const [, , path, way] = process.argv;
 if (way.includes("renamed")) {
   const dlopen = process.dlopen.bind(process);
-  const renamed = join(dirname(path), "3f2a9c.node");
+  const renamed = join(tmpdir(), `${randomUUID()}.node`);
+  process.once("exit", () => rmSync(renamed));
   process.dlopen = (module, file) => (copyFileSync(file, renamed), dlopen(module, renamed));
 }
 const { default: Database } = await import("libsql");

@@ -77,7 +77,8 @@ await describeWithAllServers(QUORUM, "hosts on one key of a mixed quorum", () =>
         hosts.push(host);
       }
       const cutOff = hosts.pop();
-      await proxy.close();
+      after(() => proxy.close());
+      proxy.cut();
 
       let grants = 0;
       const stop = new AbortController();

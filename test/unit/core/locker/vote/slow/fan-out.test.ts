@@ -82,7 +82,24 @@ describe("while a cheap queue keeps the order", () => {
     expect(acquiresOn(fleet, ETCD) - before).toBeLessThan(grants / 2);
   });
 
-  test("a host that calls again at once doesn't go around it", async () => {
+  test("nobody goes around it while it reserves the key for a slow waiter", async () => {
+    const { stage, hosts } = await startFleet();
+    const [holder, slow, newcomer] = hosts as [Client, Client, Client];
+    const order: Client[] = [];
+    const call = (host: Client): Promise<unknown> => host.locker.withLock("busy", () => order.push(host));
+    const lease = await stage.wait(holder.locker.acquire("busy"));
+    const waiting = call(slow);
+    // The first attempt of each second asks all members.
+    for (const { locker } of [holder, newcomer]) await stage.wait(locker.withLock("free", () => undefined));
+    await stage.time.advance(30);
+
+    slow.process.stall(60);
+    await stage.wait(lease.release());
+    await stage.wait(Promise.all([call(holder), call(newcomer), waiting]));
+    expect(order.indexOf(slow)).toBe(0);
+  });
+
+  test("hosts that call again at once are served in order", async () => {
     const { grants, overtakenBy } = await contend(await startFleet());
     expect(overtakenBy).toBeLessThanOrEqual(3);
     expect(grants).toBeGreaterThan(110);
@@ -109,7 +126,7 @@ describe("waiters use the costly queue too", () => {
 
   test("once a host that is far from the cheap queue has taken their turn", async () => {
     const fleet = await startFleet();
-    fleet.hosts[0]?.links[REDIS]?.setDelay({ toMs: [10, 10], backMs: [10, 10] });
+    fleet.hosts[0]?.links[REDIS]?.setDelay({ toMs: [10, 20], backMs: [10, 20] });
     expect((await contend(fleet)).overtakenBy).toBeLessThanOrEqual(6);
   });
 
