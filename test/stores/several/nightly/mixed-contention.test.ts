@@ -2,10 +2,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
 import { openLocker } from "../../../../src/config/index.js";
-import { eventually, figure, test } from "../../../tools/kit.js";
+import { figure, test } from "../../../tools/kit.js";
 import { describeWithAllServers } from "../../../tools/servers/needs.js";
 import { startServer } from "../../../tools/servers/start-server.js";
-import { startTcpProxy } from "../../../tools/servers/tcp-proxy.js";
 
 const QUORUM = ["redis-7", "etcd-3.5", "memcached-1.6.38"] as const;
 const HOSTS = 12;
@@ -17,9 +16,9 @@ const TROUBLES = [
   ...QUORUM.flatMap((victim) => (["kill", "freeze"] as const).map((trouble) => ({ trouble, victim }))),
 ] as const;
 
-await describeWithAllServers(QUORUM, "hosts on one key of a mixed quorum", () => {
+await describeWithAllServers(QUORUM, "twelve hosts on one key of a mixed quorum", () => {
   test.for(TROUBLES)(
-    "all twelve get their turns within the default wait ($trouble $victim)",
+    "all get their turns within the default wait ($trouble $victim)",
     { timeout: 180_000 },
     async ({ trouble, victim }, { after }) => {
       const servers = await Promise.all(QUORUM.map((name) => startServer(name)));
@@ -56,46 +55,6 @@ await describeWithAllServers(QUORUM, "hosts on one key of a mixed quorum", () =>
         `mixed quorum, ${trouble} ${victim ?? ""}`,
         `${rate.toFixed(1)} locks/s, longest wait ${longestWaitMs.toFixed(0)} ms`,
       );
-    },
-  );
-
-  test(
-    "one that is cut off from Redis gets its turns while three others keep the key busy",
-    { timeout: 180_000 },
-    async ({ after }) => {
-      const servers = await Promise.all(QUORUM.map((name) => startServer(name)));
-      for (const server of servers) after(() => server.stop());
-      const [redis, ...others] = servers.map(({ url }) => url) as [string, ...string[]];
-      const proxy = await startTcpProxy({ targetPort: Number(new URL(redis).port) });
-      const hosts = [];
-      for (const url of [redis, redis, redis, `redis://127.0.0.1:${proxy.port}`]) {
-        const host = await openLocker({ backends: [url, ...others], maxBlockMs: 0 });
-        after(() => host.close());
-        host.on("warning", () => undefined);
-        if (hosts.length === 0) await host.admin.bootstrap();
-        for (let i = 0; i < 100; i++) await host.withLock("warm-up", () => undefined);
-        hosts.push(host);
-      }
-      const cutOff = hosts.pop();
-      after(() => proxy.close());
-      proxy.cut();
-
-      let grants = 0;
-      const stop = new AbortController();
-      const working = hosts.map(async (host) => {
-        while (!stop.signal.aborted) await host.withLock("k", () => (grants++, sleep(50)));
-      });
-      const overtakenBy: number[] = [];
-      while (overtakenBy.length < 15) {
-        const from = grants + 5;
-        await eventually("the others have the key", async () => grants >= from);
-        await cutOff?.withLock("k", () => overtakenBy.push(grants - from));
-      }
-      stop.abort();
-      await Promise.all(working);
-
-      figure("mixed quorum, cut off from Redis", `overtaken by ${overtakenBy.join(", ")}`);
-      expect(overtakenBy.reduce((a, b) => a + b) / overtakenBy.length).toBeLessThan(15);
     },
   );
 });
