@@ -48,6 +48,8 @@ export interface AttemptLocks {
   /** The attempt has failed without meeting a rival, so its locks must not pass for a holder's. */
   mayPassForHolder: boolean;
   stage: Stage;
+  /** The latest release to each endpoint. Undefined until one is sent. */
+  releases: Promise<unknown>[] | undefined;
   /** When the lock that each endpoint has confirmed expires, or NaN if it has confirmed none. Read it with {@link confirmation}. */
   readonly confirmedUntil: number[];
   /** The incarnation that gave each of those confirmations. */
@@ -69,6 +71,7 @@ export function createAttemptLocks(
     extended: false,
     mayPassForHolder: false,
     stage: "live",
+    releases: undefined,
     confirmedUntil: new Array<number>(n).fill(Number.NaN),
     confirmedBy: new Array<string | undefined>(n).fill(undefined),
     lease: undefined,

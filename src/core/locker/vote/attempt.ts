@@ -99,9 +99,8 @@ export class RunningAttempt implements Caller, Undecided, EndpointRequest<Acquir
   readonly #fanOut: AttemptFanOut;
   readonly #splitBrainCheck: SplitBrainCheck;
   readonly #stragglerWait: StragglerWait;
-  /** The latest acquire and the latest release to each endpoint. */
+  /** The latest acquire to each endpoint. */
   readonly #acquires: Promise<unknown>[] = [];
-  readonly #releases: Promise<unknown>[] = [];
   /** The endpoints that may have had this locker's own orphan on the key when they were asked. */
   #orphansAt: EndpointSet = NO_ENDPOINTS;
   /** The endpoints whose refusal counted as a fault for that reason. */
@@ -438,7 +437,7 @@ export class RunningAttempt implements Caller, Undecided, EndpointRequest<Acquir
       const endpoint = this.#core.endpoints[index] as Endpoint;
       if (has(mayBeLocked, index)) this.#release(endpoint, has(queues, index) ? ticket : undefined);
     }
-    const releases = this.#releases;
+    const releases = (locks.releases ??= []);
     const { problem, recovery } = startRecovery(this.#core, { isCanceled, isOutdated, startedAt, releases });
 
     this.#finish({
@@ -463,10 +462,12 @@ export class RunningAttempt implements Caller, Undecided, EndpointRequest<Acquir
       endpoint.deliver(releaseDelivery(this.#core.system, this.#locks, ticket));
 
     // If an earlier release has found the lock, another would only add to the backlog that made the grant late.
-    // But after two acquires, the backend may have executed that release between them.
-    const isGone = (reply: unknown): boolean => reply === "released" && !this.#hasAskedTwice;
-    const earlier = this.#releases[endpoint.index];
-    this.#releases[endpoint.index] = earlier?.then((reply) => (isGone(reply) ? reply : send())) ?? send();
+    // But after a second acquire or an extension, that release may have found the other request's lock.
+    const isGone = (reply: unknown): boolean =>
+      reply === "released" && !this.#hasAskedTwice && !this.#locks.extended;
+    const releases = (this.#locks.releases ??= []);
+    const earlier = releases[endpoint.index];
+    releases[endpoint.index] = earlier?.then((reply) => (isGone(reply) ? reply : send()), send) ?? send();
   }
 
   /** See `LostAttempt.released`. */
@@ -477,7 +478,7 @@ export class RunningAttempt implements Caller, Undecided, EndpointRequest<Acquir
       const awaitEndpoint = async (endpoint: Endpoint): Promise<void> => {
         // `onFault` handles a failure.
         await this.#acquires[endpoint.index]?.catch(() => undefined);
-        await this.#releases[endpoint.index];
+        await this.#locks.releases?.[endpoint.index];
         free.add(endpoint);
         if (membership.areEnough((each) => free.has(each))) resolve();
       };

@@ -76,8 +76,9 @@ class RunningRelease implements EndpointRequest<ReleaseReply> {
     });
   }
 
-  send(session: BackendSession): Promise<ReleaseReply> {
-    return session.release(this.#locks.key, this.#locks.owner);
+  send(session: BackendSession, { index }: Endpoint): Promise<ReleaseReply> {
+    const locks = this.#locks;
+    return ((locks.releases ??= [])[index] = session.release(locks.key, locks.owner));
   }
 
   onReply(reply: ReleaseReply, endpoint: Endpoint): void {

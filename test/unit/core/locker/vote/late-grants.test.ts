@@ -116,6 +116,16 @@ describe("a late grant", () => {
     expect(await stage.owners("key")).toEqual([undefined, undefined, undefined]);
   });
 
+  test("costs no second release if the lease's own has found the lock", async () => {
+    const { stage, locker, links } = await startedStage();
+    links[0]?.setDelay(SLOW);
+    const before = Number(links[0]?.calls.release);
+    await stage.wait(locker.withLock("key", () => stage.time.sleep(10)));
+    await stage.time.advance(2_000);
+    expect(await stage.owners("key")).toEqual([undefined, undefined, undefined]);
+    expect(Number(links[0]?.calls.release) - before).toBe(1);
+  });
+
   test("to a lease that was lost but not released keeps its lock", async () => {
     const { stage, lease } = await slowGrant();
     await stage.wait(lease.extend());
