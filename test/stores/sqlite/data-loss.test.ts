@@ -5,6 +5,9 @@ import { rename, rm, writeFile } from "node:fs/promises";
 import { syncBuiltinESMExports } from "node:module";
 import os from "node:os";
 import { dirname } from "node:path";
+import { setImmediate } from "node:timers/promises";
+import { setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
 import { expect, vi } from "vitest";
 import { sqlite, type SqliteLike } from "../../../src/backends/sqlite.js";
 import { faultOf } from "../../../src/backends/sqlite/faults.js";
@@ -27,6 +30,13 @@ import { pendingWrites } from "../every/pending-writes.js";
 import { test } from "./kit.js";
 
 const HOUR_MS = 3_600_000;
+
+async function collectGarbage(): Promise<void> {
+  setFlagsFromString("--expose-gc");
+  (runInNewContext("gc") as () => void)();
+  // Addons free their objects in the next turn.
+  await setImmediate();
+}
 
 test("after a restart of the host all locks are free and all counters remain", async ({ path, onHost }) => {
   const wallMs = (): number => Date.now();
@@ -171,6 +181,8 @@ test("a deleted or replaced file counts as a data loss, even for a process that 
   await grant(session, "k", { ttlMs: 60_000 });
   await rm(path);
   expect((await acquire(session, "k", { owner: BOB })).kind).toBe("quarantined");
+  // That is when libsql would close the old connection.
+  await collectGarbage();
   const second = await session.status();
   expect(second.identity.incarnation).not.toBe(first.identity.incarnation);
   await putInService(session);
