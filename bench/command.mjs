@@ -1,6 +1,7 @@
 /** The command line of `npm run bench`. */
 import { parseArgs } from "node:util";
-import { formatMs, readDurationMs } from "../dist/config/duration.js";
+import { readDurationMs } from "../dist/config/duration.js";
+import { formatMs } from "../dist/core/errors/format.js";
 import { splitList } from "../dist/config/url.js";
 import { InvalidOptionError } from "../dist/core/errors/errors.js";
 import { CASES } from "./catalog.mjs";

@@ -76,7 +76,7 @@ Spec == Init /\ [][Next]_vars
 Uniqueness == \A a, b \in Won : a # b => token[a] # token[b]
 
 (* A resource has seen `highest`. *)
-\* src/guard/postgres.ts guardPostgres
+\* src/guard/postgres.ts checkPostgresToken
 Passes(highest, shown) == shown >= highest \/ ~Rule("the guard rejects lower tokens")
 NoStaleWrite == \A b \in Won : \A a \in before[b] : ~Passes(token[b], token[a])
 Symmetry == Permutations(Server) \cup Permutations(Attempt)

@@ -3,44 +3,45 @@ import { createServer } from "node:http";
 import { Redis } from "ioredis";
 import mysql from "mysql2/promise";
 import pg from "pg";
-import { guardHttp, fencingHeaders, memoryMarks } from "../../dist/lib/guard/http.js";
-import { guardMysql, mysqlMarksSchema } from "../../dist/lib/guard/mysql.js";
-import { guardPostgres, postgresMarksSchema } from "../../dist/lib/guard/postgres.js";
-import { guardRedis } from "../../dist/lib/guard/redis.js";
+import { httpGuard, fencingHeaders } from "../../dist/lib/guard/http.js";
+import { memoryGuard } from "../../dist/lib/guard/memory.js";
+import { checkMysqlToken, mysqlMarksSchema } from "../../dist/lib/guard/mysql.js";
+import { checkPostgresToken, postgresMarksSchema } from "../../dist/lib/guard/postgres.js";
+import { redisGuard } from "../../dist/lib/guard/redis.js";
 import { compare, measure } from "../measure.mjs";
 
 const lease = { key: "account:7", token: 1_795_000_000_000_000 };
 
 /** Each entry returns two writes: the unguarded one and the guarded one. */
 const GUARDS = {
-  "`guardRedis`: SET": async ({ startRedises, after }) => {
+  "`redisGuard`: SET": async ({ startRedises, after }) => {
     const [{ port }] = await startRedises(1);
     const client = new Redis({ host: "127.0.0.1", port });
     after(() => client.disconnect());
-    return [
-      () => client.set("plain", "100"),
-      () => guardRedis(client, lease, { key: "guarded", value: "100" }),
-    ];
+    return [() => client.set("plain", "100"), () => redisGuard(client).set(lease, "guarded", "100")];
   },
 
-  "`guardPostgres`: BEGIN, UPDATE, COMMIT": async ({ startServer, after }) => {
+  "`checkPostgresToken`: BEGIN, UPDATE, COMMIT": async ({ startServer, after }) => {
     const client = new pg.Client({ connectionString: (await startServer("postgres")).url });
     await client.connect();
     after(() => client.end());
-    return transactions(client, { schema: postgresMarksSchema(), guard: () => guardPostgres(client, lease) });
+    return transactions(client, {
+      schema: postgresMarksSchema(),
+      guard: () => checkPostgresToken(client, lease),
+    });
   },
 
-  "`guardMysql` on MariaDB: BEGIN, UPDATE, COMMIT": async ({ startServer, after }) => {
+  "`checkMysqlToken` on MariaDB: BEGIN, UPDATE, COMMIT": async ({ startServer, after }) => {
     const connection = await mysql.createConnection((await startServer("mariadb")).url);
     after(() => connection.end());
     return transactions(connection, {
       schema: mysqlMarksSchema(),
-      guard: () => guardMysql(connection, lease),
+      guard: () => checkMysqlToken(connection, lease),
     });
   },
 
-  "`guardHttp` with `memoryMarks`: an empty PUT": async ({ after }) => {
-    const guard = guardHttp({ marks: memoryMarks() });
+  "`httpGuard` with `memoryGuard`: an empty PUT": async ({ after }) => {
+    const guard = httpGuard({ marks: memoryGuard().marks });
     const server = createServer((request, response) => {
       if (request.url === "/guarded") guard.middleware(request, response, () => response.end());
       else response.end();

@@ -1,6 +1,6 @@
 /** The report of a run, for people. */
 import { table } from "../../dist/operator/cli/output/table.js";
-import { formatMs } from "../../dist/config/duration.js";
+import { formatMs } from "../../dist/core/errors/format.js";
 
 export function reportText(report) {
   const { granted, grantedLate, seconds, locksPerSecond, refused, waitMs } = report;

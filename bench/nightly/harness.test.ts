@@ -216,7 +216,7 @@ await describeWithAllServers(
       await eventually("a warning", async () => run.stderr().includes("the machine is busy"));
       await stopHogs();
       expect(await run.exited, run.stderr()).toBe(1);
-      expect(run.stdout()).toMatch(/guardRedis.*too noisy.*other programs used/s);
+      expect(run.stdout()).toMatch(/redisGuard.*too noisy.*other programs used/s);
       expect(saved()).toBe(before);
     });
 

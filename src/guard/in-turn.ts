@@ -3,6 +3,7 @@
  * each would occupy a connection while it waited, and one `Promise.all` could empty the pool.
  */
 import { GuardBlockedError } from "../core/errors/errors.js";
+import { formatMs } from "../core/errors/format.js";
 import { realTime } from "../core/runtime/real-time.js";
 import type { CheckedLease } from "./lease.js";
 
@@ -61,7 +62,7 @@ function waitIn(queue: Queue, key: string, waitMs: number): Promise<void> {
       }
       queue.waiters.delete(proceed);
       const advice =
-        `It has the same lease, and has run in this process for over ${waitMs} ms. ` +
+        `It has the same lease, and has run in this process for over ${formatMs(waitMs)}. ` +
         "If it is waiting for this call, pass its tx down instead. Otherwise raise waitMs";
       reject(new GuardBlockedError(key, advice));
     }

@@ -34,6 +34,21 @@ export function unconfirmedError(guard: string): Error {
 export const MARK_LABEL = "quorum-lock: mark ";
 const LABELED_MARK = new RegExp(`^${MARK_LABEL}(\\d+)$`);
 
+/** A table that the catalog lists under the name of the table of marks. */
+export interface FoundTable {
+  /** Qualified, in the form of the `table` option. */
+  readonly name: string;
+  readonly isOurs: boolean;
+}
+
+/** Reads a result such as "our table shop.marks" or "other table shop.marks". */
+export function tableIn(result: unknown): FoundTable | undefined {
+  return findNested(result, (value) => {
+    const [, whose, name] = (typeof value === "string" && /^(our|other) table (.+)$/.exec(value)) || [];
+    return name === undefined ? undefined : { name, isOurs: whose === "our" };
+  });
+}
+
 export function markIn(result: unknown): number | undefined {
   return findNested(result, (value) =>
     typeof value === "string" ? tokenIn(LABELED_MARK.exec(value)?.[1]) : undefined,

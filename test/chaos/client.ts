@@ -65,9 +65,9 @@ function obey(order: ClientOrders): void {
 }
 
 const { createLocker } = await library<typeof QuorumLock>("index.js");
-const { guardPostgres } = await library<typeof PostgresGuard>("guard/postgres.js");
-const { guardRedisScript } = await library<typeof RedisGuard>("guard/redis.js");
-const append = guardRedisScript("return redis.call('RPUSH', KEYS[1], ARGV[1])");
+const { checkPostgresToken } = await library<typeof PostgresGuard>("guard/postgres.js");
+const { redisGuard } = await library<typeof RedisGuard>("guard/redis.js");
+const append = "return redis.call('RPUSH', KEYS[1], ARGV[1])";
 
 // A planted fault: each client contacts only one backend, and they don't all pick the same one.
 const links =
@@ -261,7 +261,7 @@ async function write(
     recordWrite("redis", of, async () => {
       const key = `${of.lease.key}:log`;
       if (task.plant === "deaf-guard") await guardClient.rpush(key, `${of.lease.token}`);
-      else await append.run(guardClient, of.lease, { keys: [key], args: [`${of.lease.token}`] });
+      else await redisGuard(guardClient).eval(of.lease, append, { keys: [key], args: [`${of.lease.token}`] });
     }),
   ]);
 }
@@ -312,7 +312,7 @@ function openDatabase(): Database {
       const on = await connection();
       try {
         await on.query("BEGIN");
-        if (task.plant !== "deaf-guard") await guardPostgres(on, lease);
+        if (task.plant !== "deaf-guard") await checkPostgresToken(on, lease);
         await on.query("INSERT INTO writes (key, token) VALUES ($1, $2)", [lease.key, `${lease.token}`]);
         await on.query("COMMIT");
       } catch (error) {

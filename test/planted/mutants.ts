@@ -763,7 +763,7 @@ const PLANTED: readonly Planted[] = [
   },
   {
     name: "the guard lets every write pass",
-    file: "src/guard/in-process",
+    file: "src/guard/memory",
     find: "if (highest !== undefined && token < highest)",
     put: "if (false)",
     seenBy: ["stale writes"],

@@ -1,6 +1,6 @@
 /** The protected resource: a bank account that checks the fencing token of every write with the shipped guard. */
 import { StaleTokenError } from "../../../src/core/errors/errors.js";
-import { memoryMarks, guardInProcess } from "../../../src/guard/in-process.js";
+import { memoryGuard } from "../../../src/guard/memory.js";
 
 /** The key of the lock that protects the account. */
 export const KEY = "account";
@@ -19,13 +19,13 @@ export interface Account {
 }
 
 export function createAccount({ checksTokens }: { readonly checksTokens: boolean }): Account {
-  const marks = memoryMarks();
+  const guard = memoryGuard();
   let balance = FIRST_BALANCE;
   let deposited = 0;
 
   function isCurrent(token: number): boolean {
     try {
-      if (checksTokens) guardInProcess(marks, { key: KEY, token });
+      if (checksTokens) guard.check({ key: KEY, token });
       return true;
     } catch (error) {
       if (error instanceof StaleTokenError) return false;
@@ -41,7 +41,7 @@ export function createAccount({ checksTokens }: { readonly checksTokens: boolean
       return deposited;
     },
     get highest() {
-      return marks.highest(KEY);
+      return guard.marks.highest(KEY);
     },
     read: (token) => (isCurrent(token) ? balance : undefined),
     write(next, token): boolean {

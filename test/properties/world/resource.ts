@@ -1,7 +1,7 @@
 /** What the holders write to, behind one of the production guards. */
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { fencingHeaders, guardHttp, type HttpGuardOptions } from "../../../src/guard/http.js";
-import { guardInProcess, memoryMarks } from "../../../src/guard/in-process.js";
+import { fencingHeaders, httpGuard, type HttpGuardOptions } from "../../../src/guard/http.js";
+import { memoryGuard } from "../../../src/guard/memory.js";
 import { StaleTokenError } from "../../../src/index.js";
 import type { History } from "../history.js";
 import type { Guard } from "../scenario.js";
@@ -9,11 +9,11 @@ import type { Guard } from "../scenario.js";
 export type Resource = (lease: { readonly key: string; readonly token: number }) => void;
 
 export function createResource({ scenario: { guard }, writes }: History): Resource {
-  const marks = memoryMarks();
+  const { marks, check } = memoryGuard();
   if (guard === undefined) {
     return (lease) => {
       try {
-        guardInProcess(marks, lease);
+        check(lease);
         writes.push({ ...lease, isAccepted: true });
       } catch (error) {
         if (!(error instanceof StaleTokenError)) throw error;
@@ -28,7 +28,7 @@ export function createResource({ scenario: { guard }, writes }: History): Resour
     "http with keyOf for other paths": { marks, keyOf: () => undefined },
     "http with remote marks": { marks: { advance: async (lease) => marks.advance(lease) } },
   };
-  const { middleware } = guardHttp(options[guard]);
+  const { middleware } = httpGuard(options[guard]);
   return (lease) => {
     const named = Object.entries(fencingHeaders(lease)).map(([name, value]) => [name.toLowerCase(), value]);
     const request = { url: `/${encodeURIComponent(lease.key)}`, headers: Object.fromEntries(named) };

@@ -7,7 +7,7 @@ import { expect, test } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
 import { openSession } from "../../../src/core/store/session.js";
 import { createLocker, type Lease, type LeaseLostError } from "../../../src/index.js";
-import { memoryMarks, guardInProcess } from "../../../src/guard/in-process.js";
+import { memoryGuard } from "../../../src/guard/memory.js";
 import type { LockerEvents, QuorumLockError } from "../../../src/index.js";
 import type { LockerEventName } from "../../../src/core/locker/report/events.js";
 import type { VoteReport } from "../../../src/core/errors/errors.js";
@@ -48,7 +48,7 @@ const msOf = (text: string): number => Number.parseFloat(text) * (text.endsWith(
 /** Returns a function that runs the commands of a paragraph, and resolves to their output. */
 function createWorld(fanOut: "all" | undefined): (commands: readonly string[]) => Promise<readonly string[]> {
   const time = createVirtualTime({ seed: 1, drain });
-  const marks = memoryMarks();
+  const guard = memoryGuard();
   let said: string[] = [];
   let commandAtMs = 0;
   const say = (text: string): void => {
@@ -108,7 +108,7 @@ function createWorld(fanOut: "all" | undefined): (commands: readonly string[]) =
     releases: async ({ leases }, key) => leases.get(key)?.release(),
     async writes({ name, leases }, key) {
       const { token } = leases.get(key) as Lease;
-      guardInProcess(marks, { key, token });
+      guard.check({ key, token });
       say(`${name} has written with token ${token}`);
     },
     knows: async () => undefined,

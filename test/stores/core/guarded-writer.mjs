@@ -1,7 +1,7 @@
 // Acquires "account", and writes its name to PostgreSQL on each message: `fork(this, [NAME, DATABASE_URL, ...BACKEND_URLS])`.
 import pg from "pg";
 import { openLocker } from "quorum-lock/config";
-import { guardPostgres } from "quorum-lock/guard/postgres";
+import { checkPostgresToken } from "quorum-lock/guard/postgres";
 
 const [name, connectionString, ...backends] = process.argv.slice(2);
 const database = new pg.Client({ connectionString });
@@ -17,7 +17,7 @@ process.send("acquired");
 async function write() {
   await database.query("BEGIN");
   try {
-    await guardPostgres(database, lease);
+    await checkPostgresToken(database, lease);
     await database.query("INSERT INTO writes (name) VALUES ($1)", [name]);
     await database.query("COMMIT");
     return "written";

@@ -1,5 +1,5 @@
 import { BSON, MongoClient, type Document } from "mongodb";
-import { guardMongodb } from "../../../src/guard/mongodb.js";
+import { mongodbGuard } from "../../../src/guard/mongodb.js";
 import type { OpenRaw } from "../every/sample.js";
 
 /** The documents are in Extended JSON, which shows their types. */
@@ -32,7 +32,7 @@ export const openRaw: OpenRaw<readonly Document[]> = async ({ url }, after) => {
     },
     guard: {
       setUp: () => accounts.insertOne({ _id: "alice" }),
-      pass: (lease) => guardMongodb(accounts, lease, { _id: "alice" }),
+      pass: (lease) => mongodbGuard(accounts).findOne(lease, { _id: "alice" }),
     },
   };
 };

@@ -1,5 +1,5 @@
 import { Redis } from "ioredis";
-import { redisMarks } from "../../../src/guard/redis.js";
+import { redisGuard } from "../../../src/guard/redis.js";
 import { HOUR_MS, type OpenRaw } from "../every/sample.js";
 
 interface Entry {
@@ -32,6 +32,6 @@ export const openRaw: OpenRaw<Entry> = async ({ url }, after) => {
       }
       return data;
     },
-    guard: { pass: (lease) => redisMarks(client, { retentionMs: HOUR_MS }).advance(lease) },
+    guard: { pass: (lease) => redisGuard(client, { retentionMs: HOUR_MS }).marks.advance(lease) },
   };
 };

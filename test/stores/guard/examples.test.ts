@@ -21,40 +21,36 @@ const newer = { key: "7", token: 20 };
 const older = { key: "7", token: 10 };
 `;
 
-const REDIS = `
+const OPEN_GUARD = `
 import { Redis } from "ioredis";
-import { deposit } from "./redis.mjs";
-import { deposit as depositInHash } from "./redis-script.mjs";
-${LEASES}
+import { redisGuard } from "quorum-lock/guard/redis";
 const client = new Redis(process.env.REDIS_URL);
-await deposit(client, older, 100);
+const kv = redisGuard(client);
+`;
+
+const REDIS = `
+import { deposit } from "./redis.mjs";
+${OPEN_GUARD}${LEASES}
+await deposit(kv, older, 100);
 // The example adds the amount between its read and its write, which is when the older holder wakes up.
 let late;
-const amount = { valueOf: () => ((late = depositInHash(client, older, 1).catch(({ code }) => code)), 20) };
-await deposit(client, newer, amount);
-await depositInHash(client, newer, 5);
-const codes = [await late, await deposit(client, older, 1).catch(({ code }) => code)];
-console.log(codes.join(), await client.get("{7}:balance"), await client.hget("{7}:account", "balance"));
+const amount = { valueOf: () => ((late = deposit(kv, older, 1).catch(({ code }) => code)), 20) };
+await deposit(kv, newer, amount);
+console.log(await late, await client.get("{7}:balance"));
 client.disconnect();
 `;
 
 const HTTP = `
-import { guardInProcess, memoryMarks } from "quorum-lock/guard/in-process";
 import { getBalance, setBalance } from "./client.mjs";
 import { createBank } from "./server.mjs";
-${LEASES}
-const highest = memoryMarks();
-const written = [];
+${OPEN_GUARD}${LEASES}
+await client.set("{7}:balance", 100);
 const server = createBank({
-  getBalance(lease) {
-    guardInProcess(highest, lease);
-    return 100;
-  },
-  setBalance(lease, balance) {
+  ...kv,
+  async set(lease, key, balance) {
     // A newer holder writes after the first check.
-    if (balance === 3) guardInProcess(highest, { key: "7", token: 30 });
-    guardInProcess(highest, lease);
-    written.push(balance);
+    if (balance === "3") await kv.marks.advance({ key: "7", token: 30 });
+    await kv.set(lease, key, balance);
   },
 });
 await new Promise((resolve) => server.listen(0, "127.0.0.1", resolve));
@@ -63,8 +59,9 @@ const outcomes = [await getBalance(newer)];
 for (const [lease, balance] of [[older, 1], [newer, 2], [newer, 3]]) {
   outcomes.push(await setBalance(lease, balance).then(() => "ok", ({ message }) => message.slice(-3)));
 }
-console.log(outcomes.join(), written.join());
+console.log(outcomes.join(), await client.get("{7}:balance"));
 server.close();
+client.disconnect();
 `;
 
 let project: Installed;
@@ -73,7 +70,6 @@ beforeAll(async () => {
   const [client = "", server = ""] = blocksOf("Over HTTP");
   const files = {
     "redis.mts": blocksOf("Redis and Valkey")[0] ?? "",
-    "redis-script.mts": blocksOf("Redis and Valkey")[1] ?? "",
     "client.mts": client.replace("https://bank.example", "${Reflect.get(globalThis, 'address')}"),
     "server.mts": server,
   };
@@ -83,22 +79,16 @@ beforeAll(async () => {
 });
 afterAll(() => project?.remove());
 
-await describeWithServer("redis-7", "the example for Redis", () => {
-  test("refuses the older holder", async () => {
+await describeWithServer("redis-7", "the examples on Redis", () => {
+  test.for([
+    ["a deposit", REDIS, "STALE_TOKEN 120\n"],
+    ["the HTTP server, also when a newer one writes after the check", HTTP, "100,412,ok,412 2\n"],
+  ])("refuse the older holder: %s", async ([, program = "", expected], { onTestFinished }) => {
     const server = await startRedis();
-    try {
-      await project.write("redis-writes.mjs", REDIS);
-      const printed = await project.run(process.execPath, ["redis-writes.mjs"], { REDIS_URL: server.url });
-      expect(printed).toBe("STALE_TOKEN,STALE_TOKEN 120 5\n");
-    } finally {
-      await server.stop();
-    }
+    onTestFinished(() => server.stop());
+    await project.write("writes.mjs", program);
+    expect(await project.run(process.execPath, ["writes.mjs"], { REDIS_URL: server.url })).toBe(expected);
   });
-});
-
-test("the example for HTTP refuses the older holder, also when a newer one writes after the check", async () => {
-  await project.write("http-writes.mjs", HTTP);
-  expect(await project.run(process.execPath, ["http-writes.mjs"])).toBe("100,412,ok,412 2\n");
 });
 
 await describeWithServer("postgres", "the example for a column", () => {
@@ -135,9 +125,9 @@ await describeWithServer("postgres", "the steps at the top of the page", () => {
     const client = new pg.Client(server.url);
     await client.connect();
     onTestFinished(() => client.end());
-    const [table = "", program = ""] = blocksOf("Step by step");
-    await client.query(`${table} CREATE TABLE accounts (id text PRIMARY KEY, balance bigint)`);
-    await client.query("INSERT INTO accounts VALUES ('7', 100)");
+    const [program = ""] = blocksOf("Step by step");
+    await client.query("CREATE TABLE accounts (id int PRIMARY KEY, balance bigint)");
+    await client.query("INSERT INTO accounts VALUES (7, 100)");
     await project.write("steps.mjs", program);
     const env = { DATABASE_URL: server.url, QUORUM_LOCK_BACKENDS: server.url };
     const deposit = (): Promise<string> => project.run(process.execPath, ["steps.mjs"], env);

@@ -10,16 +10,16 @@ import { afterAll, beforeAll, describe, expect, test as plainTest } from "vitest
 import { StaleTokenError } from "../../../src/core/errors/errors.js";
 import {
   sendProblem,
-  guardHttp,
+  httpGuard,
   fencingHeaders,
-  fencingOf,
-  memoryMarks,
-  problemOf,
+  getRequestLease,
+  toProblem,
   type CheckedLease,
   type HttpGuardOptions,
   type MarkStore,
 } from "../../../src/guard/http.js";
-import { redisMarks } from "../../../src/guard/redis.js";
+import { memoryGuard } from "../../../src/guard/memory.js";
+import { redisGuard } from "../../../src/guard/redis.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { startRedis, type RunningRedis } from "../../tools/servers/redis-server.js";
 import { ODD_KEYS } from "./holders.js";
@@ -51,15 +51,15 @@ async function listening(
 
 const FRAMEWORKS: Readonly<Record<string, Start>> = {
   "node:http": (options, handler) => {
-    const guard = guardHttp(options);
+    const guard = httpGuard(options);
     return listening((request, response) => {
       guard.middleware(request, response, (error) => void respond(error));
       async function respond(error: unknown): Promise<void> {
         try {
           if (error !== undefined) throw error as Error;
-          response.end(await handler(fencingOf(request), request));
+          response.end(await handler(getRequestLease(request), request));
         } catch (reason) {
-          const problem = problemOf(reason);
+          const problem = toProblem(reason);
           if (problem !== undefined) return sendProblem(response, problem);
           response.statusCode = 500;
           response.end();
@@ -70,9 +70,9 @@ const FRAMEWORKS: Readonly<Record<string, Start>> = {
 
   express: (options, handler) => {
     const app = express();
-    app.use(guardHttp(options).middleware);
+    app.use(httpGuard(options).middleware);
     app.use((request, response, next) => {
-      handler(fencingOf(request), request).then((text) => response.end(text), next);
+      handler(getRequestLease(request), request).then((text) => response.end(text), next);
     });
     app.use(
       (
@@ -81,7 +81,7 @@ const FRAMEWORKS: Readonly<Record<string, Start>> = {
         response: express.Response,
         _next: express.NextFunction,
       ) => {
-        const problem = problemOf(error);
+        const problem = toProblem(error);
         if (problem !== undefined) sendProblem(response, problem);
         else response.status(500).end();
       },
@@ -91,16 +91,16 @@ const FRAMEWORKS: Readonly<Record<string, Start>> = {
 
   fastify: async (options, handler) => {
     const app = fastify();
-    app.addHook("onRequest", guardHttp(options).onRequest);
+    app.addHook("onRequest", httpGuard(options).onRequest);
     app.setErrorHandler(async (error, _request, reply) => {
-      const problem = problemOf(error);
+      const problem = toProblem(error);
       if (problem === undefined) return reply.code(500).send("");
       return reply
         .code(problem.status)
         .header("content-type", "application/problem+json")
         .send(JSON.stringify(problem));
     });
-    app.all("/*", async (request) => handler(fencingOf(request), request.raw));
+    app.all("/*", async (request) => handler(getRequestLease(request), request.raw));
     return { url: await app.listen({ port: 0, host: "127.0.0.1" }), close: () => app.close() };
   },
 };
@@ -123,7 +123,7 @@ const put = (url: string, lease: CheckedLease): Promise<Response> =>
 describe.each(Object.entries(FRAMEWORKS))("the HTTP guard under %s", (_, start) => {
   test("passes the lease to the handler, and refuses a stale token with 412", async ({ close }) => {
     const { url } = close(
-      await start({ marks: memoryMarks() }, async (lease) => `${lease?.key} ${lease?.token}`),
+      await start({ marks: memoryGuard().marks }, async (lease) => `${lease?.key} ${lease?.token}`),
     );
     const first = await put(url, { key: "account:7", token: 33 });
     expect([first.status, await first.text()]).toEqual([200, "account:7 33"]);
@@ -145,14 +145,14 @@ describe.each(Object.entries(FRAMEWORKS))("the HTTP guard under %s", (_, start) 
   });
 
   test("refuses missing headers with 428 only if they are required", async ({ close }) => {
-    const strict = close(await start({ marks: memoryMarks() }, async () => "done"));
+    const strict = close(await start({ marks: memoryGuard().marks }, async () => "done"));
     const refused = await fetch(strict.url);
     expect([refused.status, ((await refused.json()) as { code: string }).code]).toEqual([
       428,
       "FENCING_MISSING",
     ]);
     const lenient = close(
-      await start({ marks: memoryMarks(), required: false }, async (lease) => typeof lease),
+      await start({ marks: memoryGuard().marks, required: false }, async (lease) => typeof lease),
     );
     const passed = await fetch(lenient.url);
     expect([passed.status, await passed.text()]).toEqual([200, "undefined"]);
@@ -179,7 +179,7 @@ describe.each(Object.entries(FRAMEWORKS))("the HTTP guard under %s", (_, start) 
     ["k, k", "1"],
     ["x".repeat(513), "1"],
   ] as const)("calls the key %j with the token %j malformed", async ([key, token], { close }) => {
-    const { url } = close(await start({ marks: memoryMarks(), required: false }, async () => "done"));
+    const { url } = close(await start({ marks: memoryGuard().marks, required: false }, async () => "done"));
     const headers = {
       ...(key === undefined ? {} : { "Fencing-Key": key }),
       ...(token === undefined ? {} : { "Fencing-Token": token }),
@@ -193,7 +193,7 @@ describe.each(Object.entries(FRAMEWORKS))("the HTTP guard under %s", (_, start) 
 
   test("refuses a key that does not protect the resource", async ({ close }) => {
     const keyOf = (request: IncomingMessage): string => `account:${request.url?.slice(1)}`;
-    const { url } = close(await start({ marks: memoryMarks(), keyOf }, async () => "done"));
+    const { url } = close(await start({ marks: memoryGuard().marks, keyOf }, async () => "done"));
     expect((await put(`${url}/7`, { key: "account:7", token: 34 })).status).toBe(200);
     const address = "https://a.example/b";
     const lease = { key: `account:${address}`, token: 1 };
@@ -218,7 +218,7 @@ describe.each(Object.entries(FRAMEWORKS))("the HTTP guard under %s", (_, start) 
     "a stale write to %s is refused, whether it names that spelling or the thing",
     async ([path, status], { close }) => {
       const keyOf = (request: IncomingMessage): string => `account:${request.url?.slice(1)}`;
-      const { url } = close(await start({ marks: memoryMarks(), keyOf }, async () => "done"));
+      const { url } = close(await start({ marks: memoryGuard().marks, keyOf }, async () => "done"));
       const { port } = new URL(url);
       const write = (target: string, key: string, token: number): Promise<number | undefined> =>
         new Promise((resolve, reject) => {
@@ -240,21 +240,21 @@ describe.each(Object.entries(FRAMEWORKS))("the HTTP guard under %s", (_, start) 
   test.for(["/7/", "/%37", "//7"])("%s has the same key in the original URL", async (path, { close }) => {
     const keyOf = (request: IncomingMessage): string =>
       `account:${String(Reflect.get(request, "originalUrl")).slice(1)}`;
-    const { url } = close(await start({ marks: memoryMarks(), keyOf }, async () => "done"));
+    const { url } = close(await start({ marks: memoryGuard().marks, keyOf }, async () => "done"));
     expect((await put(`${url}/7`, { key: "account:7", token: 34 })).status).toBe(200);
     expect((await put(url + path, { key: "account:7", token: 33 })).status).toBe(412);
   });
 
   test("a key may come from the query", async ({ close }) => {
     const keyOf = (_: IncomingMessage, url: URL): string => `account:${url.searchParams.get("id")}`;
-    const { url } = close(await start({ marks: memoryMarks(), keyOf }, async () => "done"));
+    const { url } = close(await start({ marks: memoryGuard().marks, keyOf }, async () => "done"));
     expect((await put(`${url}/write?id=7`, { key: "account:7", token: 34 })).status).toBe(200);
     expect((await put(`${url}/write?id=8`, { key: "account:7", token: 34 })).status).toBe(400);
   });
 
   test("answers a refusal by a guard in the handler in the same way", async ({ close }) => {
     const { url } = close(
-      await start({ marks: memoryMarks() }, async (lease) => {
+      await start({ marks: memoryGuard().marks }, async (lease) => {
         throw new StaleTokenError(lease?.key ?? "", { token: lease?.token ?? 0, highest: 2 ** 52 });
       }),
     );
@@ -301,16 +301,18 @@ describe.each(Object.entries(FRAMEWORKS))("the HTTP guard under %s", (_, start) 
 
   test("transfers every key and every token up to 2^63 - 1 exactly", async ({ close }) => {
     const seen: unknown[] = [];
-    const { url } = close(await start({ marks: memoryMarks() }, async (lease) => String(seen.push(lease))));
+    const { url } = close(
+      await start({ marks: memoryGuard().marks }, async (lease) => String(seen.push(lease))),
+    );
     const leases = ODD_KEYS.map((key, i) => ({ key, token: 2 ** 53 - 2 - i }));
     for (const lease of leases) expect((await put(url, lease)).status).toBe(200);
     expect(seen).toEqual(leases);
   });
 });
 
-test("fencingHeaders and guardHttp refuse invalid arguments", () => {
+test("fencingHeaders and httpGuard refuse invalid arguments", () => {
   expect(() => fencingHeaders({ key: "k", token: 2 ** 53 })).toThrow(/lease.token/);
-  expect(() => guardHttp({} as HttpGuardOptions)).toThrow(/marks/);
+  expect(() => httpGuard({} as HttpGuardOptions)).toThrow(/marks/);
 });
 
 const advance = (marks: MarkStore, lease: CheckedLease): Promise<number> =>
@@ -331,13 +333,13 @@ await describeWithServer("redis-7", "marks of an HTTP guard in Redis", () => {
   test("protect several servers together", async ({ close }) => {
     const start = FRAMEWORKS["fastify"]!;
     const [one, two] = [
-      close(await start({ marks: redisMarks(client) }, async () => "done")),
-      close(await start({ marks: redisMarks(client) }, async () => "done")),
+      close(await start({ marks: redisGuard(client).marks }, async () => "done")),
+      close(await start({ marks: redisGuard(client).marks }, async () => "done")),
     ];
     expect((await put(one.url, { key: "k", token: 34 })).status).toBe(200);
     expect((await put(two.url, { key: "k", token: 33 })).status).toBe(412);
     expect((await put(two.url, { key: "k", token: 34 })).status).toBe(200);
-    await expect(advance(redisMarks(client), { key: "k", token: 33 })).rejects.toMatchObject({
+    await expect(advance(redisGuard(client).marks, { key: "k", token: 33 })).rejects.toMatchObject({
       highest: 34,
     });
   });
@@ -346,13 +348,13 @@ await describeWithServer("redis-7", "marks of an HTTP guard in Redis", () => {
 test("Fastify doesn't run the handler for a stale holder that disconnects before its rejection is sent", async ({
   onTestFinished,
 }) => {
-  const marks = memoryMarks();
+  const marks = memoryGuard().marks;
   marks.advance({ key: "7", token: 34 });
   const disconnecting = new AbortController();
   const steps: string[] = [];
 
   const app = fastify();
-  app.addHook("onRequest", guardHttp({ marks }).onRequest);
+  app.addHook("onRequest", httpGuard({ marks }).onRequest);
   app.addHook("onSend", async (_, reply) => {
     disconnecting.abort();
     if (!reply.raw.closed) await once(reply.raw, "close");
@@ -375,7 +377,7 @@ test("Fastify doesn't run the handler for a stale holder that disconnects before
 
 test("if the original URL can't be decoded, the rewritten one takes its place", async ({ close }) => {
   const keyOf = (request: IncomingMessage): string => String(Reflect.get(request, "originalUrl"));
-  const { middleware } = guardHttp({ marks: memoryMarks(), keyOf });
+  const { middleware } = httpGuard({ marks: memoryGuard().marks, keyOf });
   const { url } = close(
     await listening((request, response) =>
       middleware(Object.assign(request, { originalUrl: "/%zz" }), response, () => response.end()),

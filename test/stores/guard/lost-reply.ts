@@ -1,7 +1,7 @@
 /** What every Redis client must do when the reply to a guarded write is lost. */
 import { randomUUID } from "node:crypto";
 import { expect, test } from "vitest";
-import { guardRedisGet, guardRedisScript, type RedisGuardClient } from "../../../src/guard/redis.js";
+import { redisGuard, type RedisGuardClient } from "../../../src/guard/redis.js";
 import { eventually } from "../../tools/kit.js";
 import type { TcpProxy } from "../../tools/servers/tcp-proxy.js";
 
@@ -12,7 +12,7 @@ interface Clients {
   readonly proxies: readonly TcpProxy[];
 }
 
-const increment = guardRedisScript("return redis.call('INCR', KEYS[1])");
+const increment = "return redis.call('INCR', KEYS[1])";
 
 export function testLostReply(connect: () => Promise<Clients>): void {
   test.for([
@@ -23,11 +23,13 @@ export function testLostReply(connect: () => Promise<Clients>): void {
     const lease = { key: randomUUID(), token: 33 };
     const key = `{${lease.key}}:count`;
     const read = (client: RedisGuardClient, token: number) =>
-      guardRedisGet(client, { ...lease, token }, { key });
-    await increment.run(proxied, lease, { keys: [key] });
+      redisGuard(client).get({ ...lease, token }, key);
+    await redisGuard(proxied).eval(lease, increment, { keys: [key] });
 
     const cut = Promise.race(proxies.map((proxy) => proxy.cutAt(key, "to-client").then(() => proxy)));
-    const outcome = increment.run(proxied, lease, { keys: [key] }).catch((error: unknown) => error);
+    const outcome = redisGuard(proxied)
+      .eval(lease, increment, { keys: [key] })
+      .catch((error: unknown) => error);
     const proxy = await cut;
     // A Cluster may resend the write by way of another node, which must not be cut too.
     for (const other of proxies) if (other !== proxy) other.heal();

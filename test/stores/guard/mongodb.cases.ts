@@ -3,11 +3,11 @@ import { Long, MongoClient, ObjectId, type ClientSession, type Collection } from
 import type { Mongoose, Schema, SchemaOptions } from "mongoose";
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import {
-  guardMongodb,
+  mongodbGuard,
   type GuardedDocument,
-  type GuardedLease,
+  type LeaseLike,
   type MongodbGuardCollection,
-  type MongodbGuardOptions,
+  type MongodbFindOptions,
 } from "../../../src/guard/mongodb.js";
 import { adminCommand, startReplicaSet } from "../../tools/servers/mongodb-replica-set.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
@@ -32,11 +32,11 @@ const invalid = (words: RegExp) => ({ code: "INVALID_OPTION", message: expect.st
 
 async function read(
   accounts: MongodbGuardCollection<unknown>,
-  lease: GuardedLease,
-  options?: MongodbGuardOptions,
+  lease: LeaseLike,
+  options?: MongodbFindOptions,
 ): Promise<GuardedDocument<Account>> {
   return (
-    (await guardMongodb(accounts as Collection<Account>, lease, { _id: "7" }, options)) ??
+    (await mongodbGuard(accounts as Collection<Account>).findOne(lease, { _id: "7" }, options)) ??
     expect.fail("no document")
   );
 }
@@ -47,7 +47,7 @@ export async function describeMongodbGuard(
   loadMongoose: () => Promise<typeof Mongoose>,
   { isThorough = false } = {},
 ): Promise<void> {
-  await describeWithServer("mongodb-8", `guardMongodb with Mongoose ${version} and its driver`, () => {
+  await describeWithServer("mongodb-8", `mongodbGuard with Mongoose ${version} and its driver`, () => {
     let server: Awaited<ReturnType<typeof startReplicaSet>>;
     let client: MongoClient;
     let raw: Collection<Account>;
@@ -151,6 +151,27 @@ export async function describeMongodbGuard(
         );
       });
 
+      test("a lease on several keys needs a transaction, and marks the document with the token of lockKey", async () => {
+        const accounts = await open();
+        const lease = {
+          tokens: new Map([
+            ["6", 1],
+            ["7", newer.token],
+          ]),
+        };
+        const find = (options: object) =>
+          mongodbGuard(accounts as Collection<Account>).findOne(lease, { _id: "7" }, options as never);
+        const session = startTransaction(accounts);
+        await expect(find({ lockKey: "7" })).rejects.toMatchObject(invalid(/session.*in a transaction/));
+        await expect(find({ session })).rejects.toMatchObject(invalid(/lockKey/));
+        await expect(find({ lockKey: "8", session })).rejects.toMatchObject(invalid(/lockKey/));
+
+        await (await find({ lockKey: "7", session }))?.update({ $set: { balance: 1 } });
+        await session.commitTransaction();
+        expect(await stored()).toMatchObject({ balance: 1, fence: newer.token });
+        await expect(find({ lockKey: "7", session })).rejects.toMatchObject(invalid(/in a transaction/));
+      });
+
       test("a transaction whose snapshot predates a newer holder can't update the document", async () => {
         const accounts = await open();
         await read(accounts, older);
@@ -194,7 +215,7 @@ export async function describeMongodbGuard(
         const session = startTransaction(accounts);
         const account = await read(accounts, newer);
         await expect(account.update({ $set: { balance: 1 } }, { session })).rejects.toMatchObject(
-          invalid(/pass it to guardMongodb/),
+          invalid(/pass it to mongodbGuard/),
         );
       });
 
@@ -202,7 +223,11 @@ export async function describeMongodbGuard(
         const accounts = await open();
         const collation = { locale: "en", strength: 2 };
         const shared = { comment: "payout", maxTimeMS: 60_000, writeConcern: { w: 1 }, session: undefined };
-        const account = await guardMongodb(accounts, newer, { owner: "ada" }, { ...shared, collation });
+        const account = await mongodbGuard(accounts).findOne(
+          newer,
+          { owner: "ada" },
+          { ...shared, collation },
+        );
         await account?.update({ $set: { history: [1, 2] } });
         await account?.update({ $set: { "history.$[big]": 0 } }, { ...shared, arrayFilters: [{ big: 2 }] });
 
@@ -244,7 +269,7 @@ export async function describeMongodbGuard(
         await raw.deleteMany();
 
         await expect(account.update({ $set: { balance: 1 } })).rejects.toMatchObject(MISSING);
-        expect(await guardMongodb(accounts, older, { _id: "7" })).toBeNull();
+        expect(await mongodbGuard(accounts).findOne(older, { _id: "7" })).toBeNull();
         expect(await raw.countDocuments()).toBe(0);
       });
 
@@ -261,11 +286,11 @@ export async function describeMongodbGuard(
       test("a filter that matches several documents doesn't lead a stale holder to another", async () => {
         const accounts = await open();
         await raw.insertOne({ _id: "8", balance: 0, owner: "Ada" });
-        const a = await guardMongodb(accounts, older, { owner: "Ada" });
-        await guardMongodb(accounts, older, { _id: "8" });
+        const a = await mongodbGuard(accounts).findOne(older, { owner: "Ada" });
+        await mongodbGuard(accounts).findOne(older, { _id: "8" });
         await read(accounts, newer);
 
-        await expect(guardMongodb(accounts, older, { owner: "Ada" })).rejects.toMatchObject(STALE);
+        await expect(mongodbGuard(accounts).findOne(older, { owner: "Ada" })).rejects.toMatchObject(STALE);
         await expect(a?.update({ $set: { balance: 1 } })).rejects.toMatchObject(STALE);
       });
 
@@ -315,7 +340,7 @@ export async function describeMongodbGuard(
       await raw.updateOne({ _id: "7" }, { $set: { fence: "north", token: Long.fromNumber(newer.token) } });
       const accounts = collectionAt(server.url, { promoteValues: false });
       const guarded = (lease: typeof older) =>
-        guardMongodb(accounts, lease, { _id: "7" }, { field: "token" });
+        mongodbGuard(accounts, { field: "token" }).findOne(lease, { _id: "7" });
 
       await expect(guarded(older)).rejects.toMatchObject(STALE);
       await (await guarded(newer))?.update({ $set: { fence: "south" } });
@@ -325,11 +350,14 @@ export async function describeMongodbGuard(
     test("arguments with which it couldn't work are rejected before anything is written", async () => {
       const filter = { _id: "7" };
       const calls: readonly [() => Promise<unknown>, RegExp][] = [
-        [() => guardMongodb(client.db() as never, newer, filter), /db\.collection\(name\)/],
-        [() => guardMongodb(raw, newer, undefined as never), /a filter/],
-        [() => guardMongodb(raw, newer, { email: undefined }), /email/],
-        [() => guardMongodb(raw, newer, { $or: [{ email: { $eq: undefined } }] }), /\$or\.0\.email\.\$eq/],
-        [() => guardMongodb(raw, newer, { email: { $in: [undefined] } }), /email/],
+        [() => mongodbGuard(client.db() as never).findOne(newer, filter), /db\.collection\(name\)/],
+        [() => mongodbGuard(raw).findOne(newer, undefined as never), /a filter/],
+        [() => mongodbGuard(raw).findOne(newer, { email: undefined }), /email/],
+        [
+          () => mongodbGuard(raw).findOne(newer, { $or: [{ email: { $eq: undefined } }] }),
+          /\$or\.0\.email\.\$eq/,
+        ],
+        [() => mongodbGuard(raw).findOne(newer, { email: { $in: [undefined] } }), /email/],
         [() => read({ findOneAndUpdate: async () => new Error("down") } as never, newer), /server's result/],
         [
           async () => read(await modelAt(server.url, { fence: { type: Number, default: 0 } }), newer),
@@ -339,10 +367,13 @@ export async function describeMongodbGuard(
           async () => read(await modelAt(server.url, { fence: { type: Number, default: null } }), newer),
           /no default/,
         ],
-        [() => guardMongodb(raw, newer, new ObjectId() as never), /a filter/],
-        [() => guardMongodb(raw, newer, filter, { field: "a.b" }), /field/],
-        [() => guardMongodb(raw, newer, filter, { field: "_id" }), /field/],
-        [() => guardMongodb(raw, newer, filter, { upsert: true } as never), /unknown option "upsert"/],
+        [() => mongodbGuard(raw).findOne(newer, new ObjectId() as never), /a filter/],
+        [() => mongodbGuard(raw, { field: "a.b" }).findOne(newer, filter), /field/],
+        [() => mongodbGuard(raw, { field: "_id" }).findOne(newer, filter), /field/],
+        [
+          () => mongodbGuard(raw).findOne(newer, filter, { upsert: true } as never),
+          /unknown option "upsert"/,
+        ],
         [() => read(raw, newer, { writeConcern: { w: 0 } }), /acknowledged/],
         [() => read(collectionAt(server.url, { w: 0 }), newer), /acknowledged/],
         [async () => read(await modelAt(`${server.url}&w=0`), newer), /acknowledged/],
@@ -352,9 +383,13 @@ export async function describeMongodbGuard(
           /Mongoose 6 or later/,
         ],
         [async () => read(await modelAt(server.url, { fence: String }), newer), /"fence: Number"/],
-        [async () => guardMongodb(await modelAt(server.url), newer, filter, { field: "x" }), /"x: Number"/],
+        [
+          async () => mongodbGuard(await modelAt(server.url), { field: "x" }).findOne(newer, filter),
+          /"x: Number"/,
+        ],
       ];
-      for (const [call, words] of calls) await expect(call()).rejects.toMatchObject(invalid(words));
+      for (const [call, words] of calls)
+        await expect(async () => call()).rejects.toMatchObject(invalid(words));
       expect(await stored()).toEqual({ _id: "7", balance: 100, owner: "Ada" });
     });
 
@@ -363,7 +398,7 @@ export async function describeMongodbGuard(
         const fields = { currency: { type: String, default: "EUR" }, cards: [{ name: String }] };
         await raw.updateOne({ _id: "7" }, { $set: { cards: [{ name: "visa" }] } });
         const Account = await modelAt(server.url, fields);
-        const account = await guardMongodb(Account, newer, { _id: "7" });
+        const account = await mongodbGuard(Account).findOne(newer, { _id: "7" });
 
         const { cards, ...rest } = (account ?? expect.fail("no document")).document as unknown as {
           cards: object[];
@@ -436,7 +471,7 @@ export async function describeMongodbGuard(
         const Account = await modelAt(server.url, {}, {}, (schema) =>
           schema.pre("findOneAndUpdate", async () => void (await change())),
         );
-        expect(await guardMongodb(Account, newer, { owner: "Ada" })).toBeNull();
+        expect(await mongodbGuard(Account).findOne(newer, { owner: "Ada" })).toBeNull();
       });
 
       test("a stale holder writes nothing, even through a hook that adds to every update", async () => {
@@ -455,7 +490,7 @@ export async function describeMongodbGuard(
       });
 
       test("a filter on a field that the schema lacks matches nothing", async () => {
-        expect(await guardMongodb(await modelAt(server.url), newer, { id: "8" })).toBeNull();
+        expect(await mongodbGuard(await modelAt(server.url)).findOne(newer, { id: "8" })).toBeNull();
       });
 
       test("updates a discriminator's fields through the base model, whose read has shown them", async () => {
@@ -495,7 +530,7 @@ export async function describeMongodbGuard(
         await raw.insertOne({ _id: _id as never, balance: 0 });
         const Account = await modelAt(server.url, { _id: "ObjectId" }, { timestamps: true });
 
-        const account = await guardMongodb(Account, newer, { _id: _id.toHexString() });
+        const account = await mongodbGuard(Account).findOne(newer, { _id: _id.toHexString() });
         expect(account?.document).not.toHaveProperty("updatedAt");
         await account?.update({ $set: { balance: "5", unknown: 1 } });
         const expected = { _id, balance: 5, fence: newer.token, updatedAt: expect.any(Date) };

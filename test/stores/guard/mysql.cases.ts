@@ -3,7 +3,7 @@ import callbackMysql from "mysql2";
 import oldestMysql from "mysql2-3.0";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { NoTransactionError } from "../../../src/core/errors/errors.js";
-import { guardMysql, mysqlMarks, mysqlMarksSchema } from "../../../src/guard/mysql.js";
+import { checkMysqlToken, mysqlMarks, mysqlMarksSchema } from "../../../src/guard/mysql.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import type { RunningServer } from "../../tools/servers/running-server.js";
 import { isMariadb, startMysql, type MysqlServerName } from "../../tools/servers/start-sql.js";
@@ -18,7 +18,7 @@ const RETRYABLE = new Set([1213, 1020]);
 const onlyRows = ([rows]: readonly unknown[]): unknown => (Array.isArray(rows) ? rows : []);
 
 export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
-  await describeWithServer(name, "guardMysql", () => {
+  await describeWithServer(name, "checkMysqlToken", () => {
     let server: RunningServer;
     let pool: mysql.Pool;
     const opened: mysql.Connection[] = [];
@@ -44,10 +44,10 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
     }
 
     const { markOf } = testSqlGuard<mysql.Connection>({
-      name: "guardMysql",
+      name: "checkMysqlToken",
       levels: LEVELS,
       holderWrites: 120,
-      guard: guardMysql,
+      guard: checkMysqlToken,
       marks: () => mysqlMarks(pool),
       connect,
       oddConnections: async () => {
@@ -81,10 +81,12 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
     test("refuses outside of a transaction", async () => {
       const connection = await connect();
       for (const resource of [connection, pool]) {
-        await expect(guardMysql(resource, { key: "outside", token: 1 })).rejects.toThrow(NoTransactionError);
+        await expect(checkMysqlToken(resource, { key: "outside", token: 1 })).rejects.toThrow(
+          NoTransactionError,
+        );
       }
       await connection.query("SET autocommit = 0");
-      await guardMysql(connection, { key: "outside", token: 2 });
+      await checkMysqlToken(connection, { key: "outside", token: 2 });
       await connection.query("ROLLBACK");
       expect(await markOf("outside")).toBe(1);
     });
@@ -97,10 +99,10 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
           query: (sql: string) =>
             (method === "query" ? connection.query(sql) : connection.execute(sql)).then(onlyRows),
         };
-        await expect(guardMysql(orm, { key: method, token: 1 })).rejects.toThrow(NoTransactionError);
+        await expect(checkMysqlToken(orm, { key: method, token: 1 })).rejects.toThrow(NoTransactionError);
 
         await connection.query("START TRANSACTION");
-        await guardMysql(orm, { key: method, token: 2 });
+        await checkMysqlToken(orm, { key: method, token: 2 });
         await connection.query("COMMIT");
         expect(await markOf(method)).toBe(2);
       },
@@ -114,7 +116,7 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
           return onlyRows(await connection.query(sql));
         },
       };
-      await expect(guardMysql(orm, { key: "lost", token: 1 })).rejects.toThrow(/closed state/);
+      await expect(checkMysqlToken(orm, { key: "lost", token: 1 })).rejects.toThrow(/closed state/);
     });
 
     test("refuses every token if the mark is too high to be one", async () => {
@@ -138,12 +140,12 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
           async () => void (await Promise.all([connection.promise().end(), ownPool.promise().end()])),
         );
 
-        await expect(guardMysql(connection, { key, token: 1 })).rejects.toThrow(NoTransactionError);
+        await expect(checkMysqlToken(connection, { key, token: 1 })).rejects.toThrow(NoTransactionError);
         await mysqlMarks(ownPool).advance({ key, token: 3 });
         for (const tx of [connection, connection.promise()]) {
           await connection.promise().query("START TRANSACTION");
-          await guardMysql(tx, { key, token: 3 });
-          await expect(guardMysql(tx, { key, token: 2 })).rejects.toMatchObject({
+          await checkMysqlToken(tx, { key, token: 3 });
+          await expect(checkMysqlToken(tx, { key, token: 2 })).rejects.toMatchObject({
             code: "STALE_TOKEN",
             highest: 3,
           });
@@ -175,7 +177,7 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
           await older.query("START TRANSACTION");
           await older.query("SELECT COUNT(*) FROM quorum_lock_marks");
           await meanwhile?.();
-          return settled(guardMysql(older, lease).finally(() => older.query("ROLLBACK")));
+          return settled(checkMysqlToken(older, lease).finally(() => older.query("ROLLBACK")));
         };
 
         expect(await afterRead(() => mysqlMarks(pool).advance({ ...lease, token: 2 }))).toMatchObject({
@@ -189,13 +191,13 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
     test("a suspended holder blocks newer ones for a bounded time, and the error's query finds it", async () => {
       const [suspended, newer] = [await connect(), await connect()];
       await suspended.query("START TRANSACTION");
-      await guardMysql(suspended, { key: "locked", token: 1 });
+      await checkMysqlToken(suspended, { key: "locked", token: 1 });
       // MySQL ignores `waitMs`.
       const ownSeconds = isMariadb(name) ? 50 : 1;
       await newer.query(`SET SESSION innodb_lock_wait_timeout = ${ownSeconds}`);
       await newer.query("START TRANSACTION");
       const guarded = (): Promise<unknown> =>
-        settled(guardMysql(newer, { key: "locked", token: 2 }, { waitMs: 1000 }));
+        settled(checkMysqlToken(newer, { key: "locked", token: 2 }, { waitMs: 1000 }));
       const error = await guarded();
       expect(error).toMatchObject({ code: "GUARD_BLOCKED" });
       const [own] = await newer.query("SELECT @@innodb_lock_wait_timeout AS own");
@@ -204,7 +206,7 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
       expect(await guarded()).toMatchObject({ code: "GUARD_BLOCKED" });
 
       await newer.query("SET SESSION innodb_lock_wait_timeout = 50");
-      const retry = guardMysql(newer, { key: "locked", token: 2 }, { waitMs: 50_000 });
+      const retry = checkMysqlToken(newer, { key: "locked", token: 2 }, { waitMs: 50_000 });
       await waiting(1);
       const [waits] = await pool.query(/SELECT .*/.exec(String(error))?.[0] ?? "");
       expect(waits).toMatchObject([{ blocking_pid: suspended.threadId }]);

@@ -3,13 +3,13 @@ import pg from "pg";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { NoTransactionError, StaleTokenError } from "../../../src/core/errors/errors.js";
 import {
-  guardPostgres,
+  checkPostgresToken,
   postgresMarks,
   postgresMarksSchema,
   type CheckedLease,
 } from "../../../src/guard/postgres.js";
-import { guardHttp, memoryMarks } from "../../../src/guard/http.js";
-import { guardRedis } from "../../../src/guard/redis.js";
+import { httpGuard } from "../../../src/guard/http.js";
+import { memoryGuard } from "../../../src/guard/memory.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import type { RunningServer } from "../../tools/servers/running-server.js";
 import { startPostgres } from "../../tools/servers/start-sql.js";
@@ -24,7 +24,7 @@ const SERIALIZATION_FAILURE = "40001";
 const DEADLOCK = "40P01";
 const IN_FAILED_TRANSACTION = "25P02";
 
-await describeWithServer("postgres", "guardPostgres", () => {
+await describeWithServer("postgres", "checkPostgresToken", () => {
   let server: RunningServer;
   let pool: pg.Pool;
   const opened: pg.Client[] = [];
@@ -52,10 +52,10 @@ await describeWithServer("postgres", "guardPostgres", () => {
   }
 
   const { markOf, inTransaction, resource } = testSqlGuard<pg.Client>({
-    name: "guardPostgres",
+    name: "checkPostgresToken",
     levels: LEVELS,
     holderWrites: 80,
-    guard: guardPostgres,
+    guard: checkPostgresToken,
     marks: () => postgresMarks(pool),
     connect,
     oddConnections: async () => {
@@ -84,7 +84,7 @@ await describeWithServer("postgres", "guardPostgres", () => {
     const client = new oldestPg.Client({ connectionString: server.url });
     await client.connect();
     opened.push(client);
-    await expect(guardPostgres(client, { key: "old pg", token: 1 })).rejects.toThrow(NoTransactionError);
+    await expect(checkPostgresToken(client, { key: "old pg", token: 1 })).rejects.toThrow(NoTransactionError);
     await inTransaction({ key: "old pg", token: 34 }, client);
     await expect(inTransaction({ key: "old pg", token: 33 }, client)).rejects.toThrow(StaleTokenError);
   });
@@ -92,11 +92,13 @@ await describeWithServer("postgres", "guardPostgres", () => {
   test("refuses outside of a transaction, and changes nothing", async () => {
     const client = await connect();
     for (const resource of [client, pool]) {
-      await expect(guardPostgres(resource, { key: "outside", token: 1 })).rejects.toThrow(NoTransactionError);
+      await expect(checkPostgresToken(resource, { key: "outside", token: 1 })).rejects.toThrow(
+        NoTransactionError,
+      );
     }
     expect(await markOf("outside")).toBe(undefined);
     await client.query("BEGIN; COMMIT");
-    await expect(guardPostgres(client, { key: "outside", token: 1 })).rejects.toThrow(/BEGIN/);
+    await expect(checkPostgresToken(client, { key: "outside", token: 1 })).rejects.toThrow(/BEGIN/);
   });
 
   test("refuses outside of a transaction in the extended protocol as well", async () => {
@@ -105,9 +107,9 @@ await describeWithServer("postgres", "guardPostgres", () => {
       query: (text: string) => client.query({ text, queryMode: "extended" } as pg.QueryConfig),
     };
     const lease = { key: "extended", token: 1 };
-    await expect(guardPostgres(extended, lease)).rejects.toThrow(NoTransactionError);
+    await expect(checkPostgresToken(extended, lease)).rejects.toThrow(NoTransactionError);
     await client.query("BEGIN");
-    await guardPostgres(extended, lease);
+    await checkPostgresToken(extended, lease);
     await client.query("COMMIT");
     expect(await markOf("extended")).toBe(1);
   });
@@ -116,7 +118,7 @@ await describeWithServer("postgres", "guardPostgres", () => {
     "refuses the table name %j",
     async (table) => {
       const options = { table: table as string };
-      await expect(guardPostgres(pool, { key: "k", token: 1 }, options)).rejects.toMatchObject({
+      await expect(checkPostgresToken(pool, { key: "k", token: 1 }, options)).rejects.toMatchObject({
         code: "INVALID_OPTION",
       });
       expect(() => postgresMarksSchema(options)).toThrow(/\{ table \}\) must be a name/);
@@ -126,21 +128,23 @@ await describeWithServer("postgres", "guardPostgres", () => {
   test("errors of the database are passed on unchanged", async () => {
     const client = await connect();
     await client.query("BEGIN READ ONLY");
-    await expect(guardPostgres(client, { key: "k", token: 1 })).rejects.toMatchObject({ code: "25006" });
+    await expect(checkPostgresToken(client, { key: "k", token: 1 })).rejects.toMatchObject({ code: "25006" });
     await client.query("ROLLBACK");
     await client.query("SET statement_timeout = 50");
     const other = await connect();
     await other.query("BEGIN");
-    await guardPostgres(other, { key: "locked", token: 1 });
+    await checkPostgresToken(other, { key: "locked", token: 1 });
     await client.query("BEGIN");
-    await expect(guardPostgres(client, { key: "locked", token: 1 })).rejects.toMatchObject({
+    await expect(checkPostgresToken(client, { key: "locked", token: 1 })).rejects.toMatchObject({
       code: "57014",
     });
     await other.query("ROLLBACK");
     await client.query("ROLLBACK");
     await client.query("CREATE TABLE no_key (key bytea, token bigint)");
     await client.query("BEGIN");
-    await expect(guardPostgres(client, { key: "k", token: 1 }, { table: "no_key" })).rejects.toMatchObject({
+    await expect(
+      checkPostgresToken(client, { key: "k", token: 1 }, { table: "no_key" }),
+    ).rejects.toMatchObject({
       code: "42P10",
     });
   });
@@ -151,12 +155,12 @@ await describeWithServer("postgres", "guardPostgres", () => {
     for (const key of ["second write", "first write"]) {
       const suspended = await connect();
       await suspended.query("BEGIN");
-      await guardPostgres(suspended, { key, token: 2 });
+      await checkPostgresToken(suspended, { key, token: 2 });
       await newer.query("BEGIN; CREATE TABLE left_over (id int)");
       const { processID } = suspended as unknown as { processID: number };
       const blocked = { code: "GUARD_BLOCKED", key };
       const options = { waitMs: 50 };
-      const error = await settled(guardPostgres(newer, { key, token: 3 }, options));
+      const error = await settled(checkPostgresToken(newer, { key, token: 3 }, options));
       expect(error).toMatchObject(blocked);
       // The transaction stays aborted, so a caller who ignores the error writes nothing.
       await expect(newer.query("SELECT 1")).rejects.toMatchObject({ code: IN_FAILED_TRANSACTION });
@@ -184,16 +188,16 @@ await describeWithServer("postgres", "guardPostgres", () => {
     const client = await connect();
     for (const own of ["0", "7min", "20ms"]) {
       await client.query(`BEGIN; SET LOCAL lock_timeout = '${own}'`);
-      await guardPostgres(client, { key: "limit", token: 1 });
+      await checkPostgresToken(client, { key: "limit", token: 1 });
       expect((await client.query("SHOW lock_timeout")).rows).toEqual([{ lock_timeout: own }]);
       await client.query("COMMIT");
     }
-    await expect(guardPostgres(client, { key: "k", token: 1 }, { waitMs: 0 })).rejects.toMatchObject({
+    await expect(checkPostgresToken(client, { key: "k", token: 1 }, { waitMs: 0 })).rejects.toMatchObject({
       code: "INVALID_OPTION",
     });
   });
 
-  test("postgresMarks and guardPostgres share their marks", async () => {
+  test("postgresMarks and checkPostgresToken share their marks", async () => {
     const marks = postgresMarks(pool);
     await marks.advance({ key: "store", token: 34 });
     await expect(inTransaction({ key: "store", token: 33 })).rejects.toMatchObject({ highest: 34 });
@@ -228,7 +232,7 @@ await describeWithServer("postgres", "guardPostgres", () => {
         ]);
         const highest = Number(rows[0]?.token ?? -1);
         if (highest === lease.token) throw new StaleTokenError(lease.key, { token: lease.token, highest });
-        await guardPostgres(client, lease);
+        await checkPostgresToken(client, lease);
       },
     };
     test.each(Object.entries(broken))(
@@ -261,10 +265,9 @@ await describeWithServer("postgres", "guardPostgres", () => {
 
 const MISTAKES: Readonly<Record<string, () => unknown>> = {
   "a misspelt table": () => postgresMarksSchema({ tabel: "locks.marks" } as object),
-  "a missing lease": () => guardPostgres({ query: async () => undefined }, undefined as never),
-  "a misspelt time of life": () =>
-    guardRedis({} as never, { key: "k", token: 1 }, { key: "k", value: 1, expiresMs: 5 } as never),
-  "a misspelt key of the resource": () => guardHttp({ marks: memoryMarks(), keyof: () => "k" } as never),
+  "a missing lease": () => checkPostgresToken({ query: async () => undefined }, undefined as never),
+  "a misspelt key of the resource": () =>
+    httpGuard({ marks: memoryGuard().marks, keyof: () => "k" } as never),
 };
 test.each(Object.entries(MISTAKES))("%s is refused, not passed over", async (_, call) => {
   await expect((async () => call())()).rejects.toMatchObject({ code: "INVALID_OPTION" });

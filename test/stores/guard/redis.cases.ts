@@ -8,15 +8,7 @@ import { createClient as createClient5 } from "redis-5";
 import { afterAll, beforeAll, describe, expect, onTestFinished } from "vitest";
 import type { ServerName } from "../../../scripts/servers.mjs";
 import { StaleTokenError } from "../../../src/core/errors/errors.js";
-import {
-  guardRedis,
-  guardRedisGet,
-  guardRedisScript,
-  redisMarkKey,
-  redisMarks,
-  type GuardedLease,
-  type RedisGuardClient,
-} from "../../../src/guard/redis.js";
+import { redisGuard, redisMarkKey, type LeaseLike, type RedisGuardClient } from "../../../src/guard/redis.js";
 import { figure, test } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { startRedis, type RunningRedis } from "../../tools/servers/redis-server.js";
@@ -61,13 +53,13 @@ export async function describeRedisGuards(name: ServerName, { writesPerHolder = 
     /** `pause` runs between the two steps of a guard that is not atomic. */
     type Guarded = (
       on: Redis,
-      lease: GuardedLease,
+      lease: LeaseLike,
       rest: { readonly keys: readonly [string, string]; readonly pause: () => Promise<void> },
     ) => Promise<unknown>;
-    const script = guardRedisScript(WRITE);
+    const script = WRITE;
     const properly: Guarded = async (on, lease, { keys, pause }) => {
       await pause();
-      return script.run(on, lease, { keys, args: [lease.token.toString()] });
+      return redisGuard(on).eval(lease, script, { keys, args: [lease.token.toString()] });
     };
 
     function resource(id: string, close: (client: Redis) => void, write: Guarded = properly): Resource {
@@ -95,16 +87,18 @@ export async function describeRedisGuards(name: ServerName, { writesPerHolder = 
         resource("holders", (own) => after(() => own.disconnect())),
         plan,
       );
-      figure(`guardRedisScript ${name}`, `${JSON.stringify(verdict)}, seed ${plan.seed}`);
+      figure(`redisGuard ${name}`, `${JSON.stringify(verdict)}, seed ${plan.seed}`);
       expect(verdict.violations, `seed ${plan.seed}`).toEqual([]);
       expect(verdict.refused).toBeGreaterThan(50);
     }, 900_000);
 
-    const stale = async (lease: GuardedLease): Promise<unknown> =>
-      guardRedis(client, lease, { key: "data", value: "stale" }).then(
-        () => undefined,
-        (error: unknown) => error,
-      );
+    const stale = async (lease: LeaseLike): Promise<unknown> =>
+      redisGuard(client)
+        .set(lease, "data", "stale")
+        .then(
+          () => undefined,
+          (error: unknown) => error,
+        );
 
     describe.each(Object.entries(CLIENTS))("with %s", (key, connect) => {
       testLostReply(async () => {
@@ -124,13 +118,13 @@ export async function describeRedisGuards(name: ServerName, { writesPerHolder = 
         const leaseOf = (...tokens: number[]) => ({
           tokens: new Map(keys.map((each, i) => [each, tokens[i] ?? 0])),
         });
-        const setAll = guardRedisScript(
-          "for _, each in ipairs(KEYS) do redis.call('SET', each, ARGV[1]) end return #ARGV",
-        );
+        const setAll = "for _, each in ipairs(KEYS) do redis.call('SET', each, ARGV[1]) end return #ARGV";
         const state = (): Promise<unknown> => client.mget([...keys, ...keys.map(redisMarkKey)]);
 
-        expect(await setAll.run(own, leaseOf(30, 20, 10), { keys, args: ["new"] })).toBe(1);
-        await expect(setAll.run(own, leaseOf(31, 19, 11), { keys, args: ["stale"] })).rejects.toMatchObject({
+        expect(await redisGuard(own).eval(leaseOf(30, 20, 10), setAll, { keys, args: ["new"] })).toBe(1);
+        await expect(
+          redisGuard(own).eval(leaseOf(31, 19, 11), setAll, { keys, args: ["stale"] }),
+        ).rejects.toMatchObject({
           code: "STALE_TOKEN",
           key: b,
           token: 19,
@@ -138,10 +132,10 @@ export async function describeRedisGuards(name: ServerName, { writesPerHolder = 
         });
         expect(await state()).toEqual(["new", "new", "new", "30", "20", "10"]);
 
-        expect(await guardRedisGet(own, leaseOf(32, 22, 12), { key: a })).toBe("new");
+        expect(await redisGuard(own).get(leaseOf(32, 22, 12), a)).toBe("new");
         expect(await state()).toEqual(["new", "new", "new", "32", "22", "12"]);
         await client.set(redisMarkKey(c), "north");
-        await expect(setAll.run(own, leaseOf(32, 22, 12))).rejects.toMatchObject({
+        await expect(redisGuard(own).eval(leaseOf(32, 22, 12), setAll)).rejects.toMatchObject({
           code: "MARK_CORRUPT",
           key: c,
         });
@@ -157,21 +151,19 @@ export async function describeRedisGuards(name: ServerName, { writesPerHolder = 
         const rejection = { code: "STALE_TOKEN", token: older.token, highest: newer.token };
         await client.script("FLUSH");
 
-        expect(await guardRedisGet(own, older, { key })).toBe(null);
-        await guardRedis(own, older, { key, value: 100 });
-        expect(await guardRedisGet(own, newer, { key })).toBe("100");
-        await expect(guardRedis(own, older, { key, value: 110 })).rejects.toMatchObject(rejection);
-        await expect(guardRedisGet(own, older, { key })).rejects.toMatchObject(rejection);
-        await expect(redisMarks(own).advance(older)).rejects.toMatchObject(rejection);
+        expect(await redisGuard(own).get(older, key)).toBe(null);
+        await redisGuard(own).set(older, key, 100);
+        expect(await redisGuard(own).get(newer, key)).toBe("100");
+        await expect(redisGuard(own).set(older, key, 110)).rejects.toMatchObject(rejection);
+        await expect(redisGuard(own).get(older, key)).rejects.toMatchObject(rejection);
+        await expect(redisGuard(own).marks.advance(older)).rejects.toMatchObject(rejection);
 
-        await guardRedis(own, newer, { key, value: Buffer.from("120"), expireMs: 60_000 });
-        const add = guardRedisScript("return redis.call('INCRBY', KEYS[1], ARGV[1])");
-        expect(await add.run(own, newer, { keys: [key], args: [1] })).toBe(121);
-        await expect(guardRedisScript("return {err = 'no funds'}").run(own, newer)).rejects.toThrow(
-          /^no funds/,
-        );
+        await redisGuard(own).set(newer, key, Buffer.from("120"), { expireMs: 60_000 });
+        const add = "return redis.call('INCRBY', KEYS[1], ARGV[1])";
+        expect(await redisGuard(own).eval(newer, add, { keys: [key], args: [1] })).toBe(121);
+        await expect(redisGuard(own).eval(newer, "return {err = 'no funds'}")).rejects.toThrow(/^no funds/);
         await client.set(redisMarkKey(key), "north");
-        await expect(guardRedisGet(own, newer, { key })).rejects.toMatchObject({ code: "MARK_CORRUPT" });
+        await expect(redisGuard(own).get(newer, key)).rejects.toMatchObject({ code: "MARK_CORRUPT" });
       });
     });
 
@@ -180,52 +172,45 @@ export async function describeRedisGuards(name: ServerName, { writesPerHolder = 
       const nodeRedis = await createClient({ url: server.url, keyPrefix: "app:" }).connect();
       after(() => (ioredis.disconnect(), nodeRedis.destroy()));
 
-      await guardRedis(nodeRedis, { key: "k", token: 34 }, { key: "data", value: "new" });
-      await expect(
-        guardRedis(ioredis, { key: "k", token: 33 }, { key: "data", value: "old" }),
-      ).rejects.toThrow(StaleTokenError);
+      await redisGuard(nodeRedis).set({ key: "k", token: 34 }, "data", "new");
+      await expect(redisGuard(ioredis).set({ key: "k", token: 33 }, "data", "old")).rejects.toThrow(
+        StaleTokenError,
+      );
       expect(await client.get("app:data")).toBe("new");
     });
 
     test("refuses a stale token without changing the value, and accepts an equal one", async () => {
-      await guardRedis(client, { key: "k", token: 34 }, { key: "data", value: "b" });
+      await redisGuard(client).set({ key: "k", token: 34 }, "data", "b");
       const error = await stale({ key: "k", token: 33 });
       expect(error).toBeInstanceOf(StaleTokenError);
       expect(error).toMatchObject({ key: "k", token: 33, highest: 34 });
       expect(await client.get("data")).toBe("b");
-      await guardRedis(
-        client,
-        { key: "k", token: 34 },
-        { key: "data", value: Buffer.from([0, 255]), expireMs: 5000 },
-      );
+      await redisGuard(client).set({ key: "k", token: 34 }, "data", Buffer.from([0, 255]), {
+        expireMs: 5000,
+      });
       expect(await client.getBuffer("data")).toEqual(Buffer.from([0, 255]));
       expect(await client.pttl("data")).toBeGreaterThan(4000);
-      await guardRedis(client, { key: "k", token: 35 }, { key: "data", value: 5 });
+      await redisGuard(client).set({ key: "k", token: 35 }, "data", 5);
       expect(await client.get("data")).toBe("5");
       expect(await client.pttl("data")).toBe(-1);
     });
 
     test("keeps a mark forever, or for retentionMs after the last call", async () => {
-      await guardRedis(client, { key: "lives", token: 1 }, { key: "data", value: "v" });
+      await redisGuard(client).set({ key: "lives", token: 1 }, "data", "v");
       expect(await client.pttl(redisMarkKey("lives"))).toBe(-1);
-      await guardRedis(
-        client,
-        { key: "lives", token: 1 },
-        { key: "data", value: "v" },
-        { retentionMs: 5_000 },
-      );
+      await redisGuard(client, { retentionMs: 5_000 }).set({ key: "lives", token: 1 }, "data", "v");
       expect(await client.pttl(redisMarkKey("lives"))).toBeLessThanOrEqual(5_000);
-      await guardRedisGet(client, { key: "read", token: 1 }, { key: "data" }, { retentionMs: 5_000 });
+      await redisGuard(client, { retentionMs: 5_000 }).get({ key: "read", token: 1 }, "data");
       expect(await client.pttl(redisMarkKey("read"))).toBeLessThanOrEqual(5_000);
-      await redisMarks(client, { retentionMs: 60_000 }).advance({ key: "lives", token: 2 });
+      await redisGuard(client, { retentionMs: 60_000 }).marks.advance({ key: "lives", token: 2 });
       expect(await client.pttl(redisMarkKey("lives"))).toBeLessThanOrEqual(60_000);
       expect(await client.get(redisMarkKey("lives"))).toBe("2");
-      await guardRedisGet(client, { key: "lives", token: 2 }, { key: "data" });
+      await redisGuard(client).get({ key: "lives", token: 2 }, "data");
       expect(await client.pttl(redisMarkKey("lives"))).toBe(-1);
     });
 
     test("a write leaves nothing but its mark behind, even if it is rejected", async () => {
-      await guardRedis(client, { key: "tidy", token: 34 }, { key: "data", value: "v" });
+      await redisGuard(client).set({ key: "tidy", token: 34 }, "data", "v");
       await stale({ key: "tidy", token: 33 });
       expect(await client.keys("*tidy*")).toEqual([redisMarkKey("tidy")]);
     });
@@ -248,14 +233,14 @@ export async function describeRedisGuards(name: ServerName, { writesPerHolder = 
         await expect(client.set("more", "")).rejects.toThrow("OOM");
         await client.config("SET", "maxmemory", 0);
       });
-      await guardRedis(evicting, { key: "evicted", token: 1 }, { key: "data", value: "survived" });
+      await redisGuard(evicting).set({ key: "evicted", token: 1 }, "data", "survived");
       expect(await client.get("data")).toBe("survived");
     });
 
     test("a server that can't write says nothing about an earlier delivery", async ({ after }) => {
       after(() => client.replicaof("NO", "ONE"));
       const refusing = interrupted(() => client.replicaof("127.0.0.1", 1));
-      const write = () => guardRedis(refusing, { key: "refused", token: 1 }, { key: "data", value: "v" });
+      const write = () => redisGuard(refusing).set({ key: "refused", token: 1 }, "data", "v");
       await expect(write()).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
       // This time the nonce is refused, so the write is never sent.
       await expect(write()).rejects.toMatchObject({ name: "ReplyError" });
@@ -266,13 +251,13 @@ export async function describeRedisGuards(name: ServerName, { writesPerHolder = 
       await closed.quit();
       const lease = { key: "unsent", token: 1 };
       const rolledBack = { code: "ROLLED_BACK", key: "unsent" };
-      await expect(guardRedisGet(closed, lease, { key: "data" })).rejects.toMatchObject(rolledBack);
-      await expect(guardRedis(closed, lease, { key: "data", value: "v" })).rejects.toMatchObject(rolledBack);
+      await expect(redisGuard(closed).get(lease, "data")).rejects.toMatchObject(rolledBack);
+      await expect(redisGuard(closed).set(lease, "data", "v")).rejects.toMatchObject(rolledBack);
     });
 
     test("a later write removes the nonce of one that never arrived", async () => {
       await client.zadd(`${redisMarkKey("littered")}:nonces`, Date.now() - 2 * 86_400_000, "old");
-      await guardRedis(client, { key: "littered", token: 1 }, { key: "data", value: "v" });
+      await redisGuard(client).set({ key: "littered", token: 1 }, "data", "v");
       expect(await client.keys("*littered*")).toEqual([redisMarkKey("littered")]);
     });
 
@@ -289,59 +274,57 @@ export async function describeRedisGuards(name: ServerName, { writesPerHolder = 
           { key: "queued", token: 33 },
           { code: "INVALID_OPTION", option: "client" },
         ];
-        await expect(redisMarks(own).advance(lease)).rejects.toMatchObject(rejection);
-        await expect(guardRedis(own, lease, { key: "data", value: "v" })).rejects.toMatchObject(rejection);
+        await expect(redisGuard(own).marks.advance(lease)).rejects.toMatchObject(rejection);
+        await expect(redisGuard(own).set(lease, "data", "v")).rejects.toMatchObject(rejection);
       }
     });
 
     test("a guarded script gets its own KEYS and ARGV, and its result is returned", async () => {
-      const echo = guardRedisScript(
-        "return {#KEYS, #ARGV, KEYS[1] or '', KEYS[#KEYS] or '', ARGV[#ARGV] or ''}",
-      );
+      const echo = "return {#KEYS, #ARGV, KEYS[1] or '', KEYS[#KEYS] or '', ARGV[#ARGV] or ''}";
       const lease = { key: "echo", token: 1 };
-      expect(await echo.run(client, lease)).toEqual([0, 0, "", "", ""]);
+      expect(await redisGuard(client).eval(lease, echo)).toEqual([0, 0, "", "", ""]);
       const many = Array.from({ length: 9000 }, (_, i) => `a${i}`);
-      expect(await echo.run(client, lease, { keys: ["x", "y"], args: many })).toEqual([
+      expect(await redisGuard(client).eval(lease, echo, { keys: ["x", "y"], args: many })).toEqual([
         2,
         9000,
         "x",
         "y",
         "a8999",
       ]);
-      expect(await guardRedisScript("return nil").run(client, lease)).toBe(null);
-      await expect(
-        guardRedisScript("return redis.error_reply('MINE no')").run(client, lease),
-      ).rejects.toThrow("MINE no");
-      await expect(guardRedisScript("\n\nerror('here')").run(client, lease)).rejects.toThrow(
+      expect(await redisGuard(client).eval(lease, "return nil")).toBe(null);
+      await expect(redisGuard(client).eval(lease, "return redis.error_reply('MINE no')")).rejects.toThrow(
+        "MINE no",
+      );
+      await expect(redisGuard(client).eval(lease, "\n\nerror('here')")).rejects.toThrow(
         /user_script:3: here/,
       );
       // Script flags came with Redis 7.
       if (name !== "redis-6")
-        expect(await guardRedisScript("#!lua flags=allow-oom\nreturn 7").run(client, lease)).toBe(7);
+        expect(await redisGuard(client).eval(lease, "#!lua flags=allow-oom\nreturn 7")).toBe(7);
     });
 
     test("a server's error doesn't show the script's arguments", async () => {
-      const failing = guardRedisScript("return {err = 'MINE no'}");
-      const shown = await failing
-        .run(client, { key: "secret", token: 1 }, { args: ["s3cret"] })
+      const failing = "return {err = 'MINE no'}";
+      const shown = await redisGuard(client)
+        .eval({ key: "secret", token: 1 }, failing, { args: ["s3cret"] })
         .catch(inspect);
       expect(shown).toContain("MINE no");
       expect(shown).not.toContain("s3cret");
     });
 
     test("a stale script does not run at all", async () => {
-      const count = guardRedisScript("return redis.call('INCR', KEYS[1])");
-      expect(await count.run(client, { key: "runs", token: 34 }, { keys: ["count"] })).toBe(1);
-      await expect(count.run(client, { key: "runs", token: 33 }, { keys: ["count"] })).rejects.toThrow(
-        StaleTokenError,
-      );
+      const count = "return redis.call('INCR', KEYS[1])";
+      expect(await redisGuard(client).eval({ key: "runs", token: 34 }, count, { keys: ["count"] })).toBe(1);
+      await expect(
+        redisGuard(client).eval({ key: "runs", token: 33 }, count, { keys: ["count"] }),
+      ).rejects.toThrow(StaleTokenError);
       expect(await client.get("count")).toBe("1");
     });
 
     test("works after the script cache of the server was flushed", async () => {
-      await guardRedis(client, { key: "flush", token: 1 }, { key: "data", value: "1" });
+      await redisGuard(client).set({ key: "flush", token: 1 }, "data", "1");
       await client.script("FLUSH");
-      await guardRedis(client, { key: "flush", token: 1 }, { key: "data", value: "2" });
+      await redisGuard(client).set({ key: "flush", token: 1 }, "data", "2");
       expect(await client.get("data")).toBe("2");
     });
 
@@ -350,7 +333,7 @@ export async function describeRedisGuards(name: ServerName, { writesPerHolder = 
         const own = new Redis({ host: "127.0.0.1", port: server.port, retryStrategy: () => null });
         own.on("error", () => undefined);
         await own.ping();
-        const write = guardRedis(own, { key: "dies", token: i }, { key: "dying", value: i });
+        const write = redisGuard(own).set({ key: "dies", token: i }, "dying", i);
         if (i % 2 === 0) await new Promise((resolve) => setImmediate(resolve));
         own.disconnect();
         await write.catch(() => undefined);
@@ -360,7 +343,7 @@ export async function describeRedisGuards(name: ServerName, { writesPerHolder = 
 
     test("all keys are stored exactly", async () => {
       for (const [i, key] of ODD_KEYS.entries()) {
-        await guardRedis(client, { key, token: 1000 - i }, { key: `data of ${key}`, value: key });
+        await redisGuard(client).set({ key, token: 1000 - i }, `data of ${key}`, key);
       }
       for (const [i, key] of ODD_KEYS.entries()) {
         expect(await client.get(`data of ${key}`)).toBe(key);
@@ -373,7 +356,7 @@ export async function describeRedisGuards(name: ServerName, { writesPerHolder = 
 
     test("tokens up to 2^63 - 1 are exact and compared as numbers", async () => {
       for (const token of [9, 10, 99, 100, 1e15, 1e15 + 1, 2 ** 53 - 3, 2 ** 53 - 2]) {
-        await guardRedis(client, { key: "large", token }, { key: "data", value: "v" });
+        await redisGuard(client).set({ key: "large", token }, "data", "v");
         expect(await stale({ key: "large", token: token - 1 })).toMatchObject({
           code: "STALE_TOKEN",
           highest: token,
@@ -396,22 +379,29 @@ export async function describeRedisGuards(name: ServerName, { writesPerHolder = 
 
     test("invalid options are refused", async () => {
       const lease = { key: "k", token: 99 };
-      await expect(guardRedis(client, lease, { key: "d", value: "v", expireMs: 0 })).rejects.toMatchObject({
-        code: "INVALID_OPTION",
-      });
-      for (const call of [
-        guardRedis(client, lease, { key: "d" } as never),
-        guardRedisGet(client, lease, {} as never),
-        guardRedisScript("return 1").run(client, lease, { arguments: [] } as never),
-        guardRedisGet(server.url as never, lease, { key: "d" }),
-        guardRedisGet(createClient().legacy() as never, lease, { key: "d" }),
-      ].map((each) => each.catch((error: unknown) => error))) {
-        expect(await call).toMatchObject({ code: "INVALID_OPTION" });
-      }
-      expect(() => guardRedisScript(5 as unknown as string)).toThrow(/text of a script/);
-      for (const retentionMs of [0, 1.5, Number.POSITIVE_INFINITY]) {
-        expect(() => guardRedisScript("return 1", { retentionMs })).toThrow(/retentionMs/);
-      }
+      const kv = redisGuard(client);
+      const calls: [() => unknown, RegExp][] = [
+        [() => kv.set(lease, "refused", "v", { expireMs: 0 }), /expireMs/],
+        [() => kv.set(lease, "refused", "v", { expiresMs: 5 } as never), /unknown option "expiresMs"/],
+        // The value would never expire.
+        [() => kv.set(lease, "refused", "v", 5_000 as never), /options must be an object/],
+        [() => kv.set(lease, "refused", undefined as never), /value/],
+        [() => kv.set({ tokens: new Map([["k", 99]]) } as never, "refused", "v"), /in one eval/],
+        [() => kv.get(lease, undefined as never), /key/],
+        [() => kv.eval(lease, "return 1", { arguments: [] } as never), /unknown option "arguments"/],
+        [() => kv.eval(lease, "return 1", { keys: "refused" } as never), /keys.*an array/],
+        [() => kv.eval(lease, 5 as never), /text of a script/],
+        [() => redisGuard(server.url as never), /an ioredis client/],
+        [() => redisGuard(createClient().legacy() as never), /returns promises/],
+        [() => redisGuard(client, { retentionMs: 0 }), /retentionMs/],
+        [() => redisGuard(client, { retentionMs: Infinity }), /retentionMs/],
+      ];
+      for (const [call, words] of calls)
+        await expect(async () => call()).rejects.toMatchObject({
+          code: "INVALID_OPTION",
+          message: expect.stringMatching(words),
+        });
+      expect(await client.get("refused")).toBe(null);
     });
   });
 }

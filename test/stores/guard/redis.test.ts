@@ -2,7 +2,7 @@ import { Cluster } from "ioredis";
 import { createCluster } from "redis";
 import { afterAll, beforeAll, expect } from "vitest";
 import { StaleTokenError } from "../../../src/core/errors/errors.js";
-import { guardRedis, guardRedisScript } from "../../../src/guard/redis.js";
+import { redisGuard } from "../../../src/guard/redis.js";
 import { test } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { startCluster, type RunningCluster } from "../../tools/servers/redis-server.js";
@@ -25,10 +25,10 @@ await describeWithServer("redis-7", "guards in a Redis Cluster", (name) => {
 
   test("the mark is in the slot of the key or of its hash tag", async () => {
     for (let i = 0; i < 20; i++) {
-      await guardRedis(client, { key: `k${i}`, token: 34 }, { key: `{k${i}}:data`, value: i });
-      await guardRedis(client, { key: `a{tag${i}}b`, token: 34 }, { key: `{tag${i}}:data`, value: i });
+      await redisGuard(client).set({ key: `k${i}`, token: 34 }, `{k${i}}:data`, i);
+      await redisGuard(client).set({ key: `a{tag${i}}b`, token: 34 }, `{tag${i}}:data`, i);
       await expect(
-        guardRedis(client, { key: `k${i}`, token: 33 }, { key: `{k${i}}:data`, value: "stale" }),
+        redisGuard(client).set({ key: `k${i}`, token: 33 }, `{k${i}}:data`, "stale"),
       ).rejects.toThrow(StaleTokenError);
     }
   });
@@ -37,20 +37,22 @@ await describeWithServer("redis-7", "guards in a Redis Cluster", (name) => {
     const own = await createCluster({ rootNodes: cluster.nodes.map(({ url }) => ({ url })) }).connect();
     after(() => own.destroy());
     for (let i = 0; i < 20; i++) {
-      const write = { key: `{n${i}}:data`, value: i };
-      await guardRedis(own, { key: `n${i}`, token: 34 }, write);
-      await expect(guardRedis(client, { key: `n${i}`, token: 33 }, write)).rejects.toThrow(StaleTokenError);
+      const data = `{n${i}}:data`;
+      await redisGuard(own).set({ key: `n${i}`, token: 34 }, data, i);
+      await expect(redisGuard(client).set({ key: `n${i}`, token: 33 }, data, i)).rejects.toThrow(
+        StaleTokenError,
+      );
     }
   });
 
   test("a script for several keys needs one hash tag, and the error says so", async ({ after }) => {
     const nodeRedis = await createCluster({ rootNodes: cluster.nodes.map(({ url }) => ({ url })) }).connect();
     after(() => nodeRedis.destroy());
-    const setBoth = guardRedisScript("return redis.call('MSET', KEYS[1], 1, KEYS[2], 1)");
+    const setBoth = "return redis.call('MSET', KEYS[1], 1, KEYS[2], 1)";
 
     for (const own of [client, nodeRedis]) {
       const transfer = (keys: string[]): Promise<unknown> =>
-        setBoth.run(own, { tokens: new Map(keys.map((key) => [key, 1])) }, { keys });
+        redisGuard(own).eval({ tokens: new Map(keys.map((key) => [key, 1])) }, setBoth, { keys });
       expect(await transfer(["{bank}:7", "{bank}:8"])).toBe("OK");
       await expect(transfer(["7", "8"])).rejects.toMatchObject({
         code: "INVALID_OPTION",
@@ -62,7 +64,7 @@ await describeWithServer("redis-7", "guards in a Redis Cluster", (name) => {
   test.for(["k", "{bank}:7", "a{b}c"])(
     "data outside the slot of %s is refused, and the error names a valid key",
     async (lockKey) => {
-      const write = (key: string) => guardRedis(client, { key: lockKey, token: 1 }, { key, value: "v" });
+      const write = (key: string) => redisGuard(client).set({ key: lockKey, token: 1 }, key, "v");
       const error: unknown = await write("elsewhere").catch((thrown: unknown) => thrown);
       expect(error).toMatchObject({ code: "INVALID_OPTION" });
       expect(await client.get("elsewhere")).toBe(null);

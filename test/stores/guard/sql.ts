@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { MarkTableMissingError, StaleTokenError } from "../../../src/core/errors/errors.js";
 import { MAX_KEY_BYTES } from "../../../src/core/options/keys.js";
-import type { CheckedLease, GuardedMultiLease, postgresMarks } from "../../../src/guard/postgres.js";
+import type { CheckedLease, MultiLeaseLike, postgresMarks } from "../../../src/guard/postgres.js";
 import { LIMITS } from "../../../src/core/options/limits.js";
 import { figure } from "../../tools/kit.js";
 import { HOLDER_COUNT, ODD_KEYS, planOf, runHolders, type Resource, type Write } from "./holders.js";
@@ -22,7 +22,7 @@ export interface SqlGuard<Client extends Connection> {
   readonly holderWrites: number;
   guard(
     client: Client,
-    lease: CheckedLease | GuardedMultiLease,
+    lease: CheckedLease | MultiLeaseLike,
     options?: { table?: string; waitMs?: number },
   ): Promise<void>;
   marks(): ReturnType<typeof postgresMarks>;
@@ -66,7 +66,7 @@ export function testSqlGuard<Client extends Connection>(db: SqlGuard<Client>) {
     await client.query(`INSERT INTO history SELECT id, n, token FROM data WHERE id = ${id}`);
   }
 
-  async function inTransaction(lease: CheckedLease | GuardedMultiLease, client?: Client): Promise<void> {
+  async function inTransaction(lease: CheckedLease | MultiLeaseLike, client?: Client): Promise<void> {
     const tx = client ?? (await db.connect());
     await tx.query("START TRANSACTION");
     try {

@@ -1,16 +1,13 @@
 import { expect, test } from "vitest";
-import { fencingHeaders, memoryMarks } from "../../../src/guard/http.js";
+import { fencingHeaders } from "../../../src/guard/http.js";
 import { checkLeases, stopOf } from "../../../src/guard/lease.js";
-import { guardMongodb } from "../../../src/guard/mongodb.js";
-import { guardRedis } from "../../../src/guard/redis.js";
+import { memoryGuard } from "../../../src/guard/memory.js";
 import { createJobs } from "../../../src/jobs/index.js";
 import { startedStage } from "../core/locker/stage.js";
 
 test.for<[string, (lease: never) => unknown, RegExp]>([
-  ["guardRedis", (lease) => guardRedis({} as never, lease, { key: "a", value: 1 }), /one guardRedisScript/],
-  ["guardMongodb", (lease) => guardMongodb({} as never, lease, {}), /one MongoDB transaction/],
   ["fencingHeaders", fencingHeaders, /one lock key, and change it in one request/],
-  ["a mark store", (lease) => memoryMarks().advance(lease), /all keys together/],
+  ["a mark store", (lease) => memoryGuard().marks.advance(lease), /all keys together/],
 ])("%s refuses a lease on an array of keys, and advises one atomic write", async ([, guard, advice]) => {
   const { stage, locker } = await startedStage();
   const error = await stage.error(locker.withLock(["a", "b"], (lease) => guard(lease as never)));
@@ -60,3 +57,12 @@ test.for([
     expect(stops).toEqual([false, readsSignal]);
   },
 );
+
+test("a lease that was sent as JSON doesn't count as ended, but the lease itself does", async () => {
+  const { stage, locker } = await startedStage();
+  const lease = await stage.wait(locker.acquire("k", { ttlMs: 60_000 }));
+  await stage.wait(lease.detach());
+
+  expect(stopOf(JSON.parse(JSON.stringify(lease)))).toBeUndefined();
+  expect(stopOf(lease)).toMatchObject({ why: "its lease has ended" });
+});

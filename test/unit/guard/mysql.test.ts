@@ -1,6 +1,6 @@
 import { EventEmitter } from "node:events";
 import { expect, test } from "vitest";
-import { guardMysqlTransaction } from "../../../src/guard/mysql.js";
+import { mysqlGuard } from "../../../src/guard/mysql.js";
 
 const DEADLOCK = 1213;
 const OK_IN_TRANSACTION = [{ serverStatus: 1, affectedRows: 1 }];
@@ -15,9 +15,9 @@ test("of all the errors of a commit, only a deadlock counts as a rollback", asyn
     const connection = Object.assign(new EventEmitter(), { query, execute: query, release() {} });
     const pool = { query, execute: query, getConnection: async () => connection };
 
-    const outcome = await guardMysqlTransaction(pool, { key: "k", token: 1 }, () => "committed").catch(
-      ({ code }) => code,
-    );
+    const outcome = await mysqlGuard(pool)
+      .transaction({ key: "k", token: 1 }, () => "committed")
+      .catch(({ code }) => code);
     if (outcome !== "OUTCOME_UNKNOWN") rolledBack.push(errno);
   }
   expect(rolledBack).toEqual([DEADLOCK]);

@@ -1,5 +1,5 @@
 import { expect, test, vi } from "vitest";
-import { guardPostgres } from "../../../src/guard/postgres.js";
+import { checkPostgresToken } from "../../../src/guard/postgres.js";
 
 // Otherwise, two holders with different search paths would each pass the check against their own table.
 test.each([
@@ -7,6 +7,6 @@ test.each([
   ["locks.marks", '"locks"."marks"'],
 ])("names the schema of the table %s", async (table, qualified) => {
   const query = vi.fn(async () => [{ mark: "quorum-lock: mark 1" }]);
-  await guardPostgres({ query }, { key: "k", token: 1 }, { table });
+  await checkPostgresToken({ query }, { key: "k", token: 1 }, { table });
   expect(query).toHaveBeenCalledWith(expect.stringContaining(`INTO ${qualified}`));
 });

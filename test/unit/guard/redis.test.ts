@@ -1,11 +1,11 @@
 import { expect, test, vi } from "vitest";
-import { guardRedisScript } from "../../../src/guard/redis.js";
+import { redisGuard } from "../../../src/guard/redis.js";
 
 test("doesn't send a guarded script again after an error that leaves its effect unknown", async () => {
   const timeout = new Error("Command timed out");
   const evalsha = vi.fn().mockResolvedValueOnce(["QLOK 1"]).mockRejectedValue(timeout);
   const client = { evalsha, eval: vi.fn() };
-  await expect(guardRedisScript("return 1").run(client, { key: "k", token: 1 })).rejects.toMatchObject({
+  await expect(redisGuard(client).eval({ key: "k", token: 1 }, "return 1")).rejects.toMatchObject({
     code: "OUTCOME_UNKNOWN",
     cause: timeout,
   });

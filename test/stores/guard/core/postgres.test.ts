@@ -1,12 +1,12 @@
 import pg from "pg";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { guardPostgresTransaction } from "../../../../src/guard/postgres.js";
+import { postgresGuard } from "../../../../src/guard/postgres.js";
 import { describeWithServer } from "../../../tools/servers/needs.js";
 import type { RunningServer } from "../../../tools/servers/running-server.js";
 import { startPostgres } from "../../../tools/servers/start-sql.js";
 import { postgresDriver, testGuardedTransaction } from "../transaction.cases.js";
 
-await describeWithServer("postgres", "guardPostgresTransaction", () => {
+await describeWithServer("postgres", "postgresGuard", () => {
   let server: RunningServer;
   beforeAll(async () => void (server = await startPostgres({ args: ["-c", "fsync=off"] })));
   afterAll(() => server?.stop());
@@ -19,7 +19,7 @@ await describeWithServer("postgres", "guardPostgresTransaction", () => {
     pool.once("connect", (client) =>
       process.nextTick(() => client.connection.emit("errorMessage", new Error("terminating connection"))),
     );
-    const run = () => guardPostgresTransaction(pool, { key: "restart", token: 1 }, () => "committed");
+    const run = () => postgresGuard(pool).transaction({ key: "restart", token: 1 }, () => "committed");
 
     await expect(run()).rejects.toMatchObject({ code: "ROLLED_BACK" });
     expect(await run()).toBe("committed");

@@ -4,7 +4,8 @@
  */
 import { writeSync } from "node:fs";
 import { openLocker } from "quorum-lock/config";
-import { guardRedis, guardRedisGet } from "quorum-lock/guard/redis";
+import { mongodbGuard } from "quorum-lock/guard/mongodb";
+import { redisGuard } from "quorum-lock/guard/redis";
 
 const [recipe, url, amount, freezesAt] = process.argv.slice(2);
 
@@ -16,7 +17,7 @@ const OPENED = {
   },
   async mongodb() {
     const { MongoClient } = await import("mongodb");
-    return [new MongoClient(url).db("test").collection("accounts")];
+    return [mongodbGuard(new MongoClient(url).db("test").collection("accounts"))];
   },
   async mongoose() {
     const { default: mongoose } = await import("mongoose");
@@ -36,8 +37,8 @@ const OPENED = {
     const { Redis } = await import("ioredis");
     const client = new Redis(url);
     const pointer = {
-      get: (lease) => guardRedisGet(client, lease, { key: "current" }),
-      set: (lease, value) => guardRedis(client, lease, { key: "current", value }),
+      get: (lease) => redisGuard(client).get(lease, "current"),
+      set: (lease, value) => redisGuard(client).set(lease, "current", value),
     };
     return [pointer];
   },

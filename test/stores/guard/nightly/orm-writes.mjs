@@ -12,12 +12,6 @@ const isPostgres = url.startsWith("postgres");
 
 /** Each returns the client for the example, a function that runs a statement outside of a transaction, and one that runs a transaction. */
 const OPENED = {
-  async postgresql() {
-    const { default: pg } = await import("pg");
-    const db = new pg.Pool({ connectionString: url });
-    addListeners(db);
-    return [db, (text) => db.query(text), async (work) => byHand(await db.connect(), work)];
-  },
   async mysql() {
     const { createPool } = await import("mysql2/promise");
     const db = createPool(url);
@@ -93,10 +87,11 @@ const { setBalance } = await import(`./${orm}-${isPostgres ? "postgres" : "mysql
 const guards = isPostgres
   ? await import("quorum-lock/guard/postgres")
   : await import("quorum-lock/guard/mysql");
-const guard = guards.guardPostgres ?? guards.guardMysql;
+const guard = guards.checkPostgresToken ?? guards.checkMysqlToken;
 const schema = guards.postgresMarksSchema ?? guards.mysqlMarksSchema;
 
 const [db, query, transaction] = await OPENED[orm]();
+const writer = orm === "mysql" ? guards.mysqlGuard(db) : db;
 await query(schema());
 await query("CREATE TABLE accounts (id VARCHAR(9) PRIMARY KEY, balance INT)");
 await query("INSERT INTO accounts VALUES ('7', 0)");
@@ -108,9 +103,9 @@ const outcome = (work) =>
   );
 const lease = (token) => ({ key: "7", token });
 const ends = [
-  await outcome(setBalance(db, lease(20), 200)),
-  await outcome(setBalance(db, lease(10), 100)),
-  await outcome(setBalance(db, lease(20), 201)),
+  await outcome(setBalance(writer, lease(20), 200)),
+  await outcome(setBalance(writer, lease(10), 100)),
+  await outcome(setBalance(writer, lease(20), 201)),
   await outcome(guard({ query }, lease(30))),
 ];
 if (setIdleTimeout !== undefined) {

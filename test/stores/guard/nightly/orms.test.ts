@@ -12,7 +12,7 @@ import { startMysql, startPostgres } from "../../../tools/servers/start-sql.js";
 const PACKAGES =
   "typescript @types/node undici-types pg @types/pg mysql2 knex drizzle-orm sequelize typeorm reflect-metadata kysely";
 const ORMS = ["knex", "drizzle", "sequelize", "typeorm", "kysely"] as const;
-const ON_POSTGRES = ["postgresql", ...ORMS, "prisma"] as const;
+const ON_POSTGRES = [...ORMS, "prisma"] as const;
 const ON_MYSQL = ["mysql", ...ORMS, "prisma"] as const;
 
 /** Prisma is large, so only this test installs it. */
@@ -58,7 +58,7 @@ function listenersModule(): string {
 /** The change that the page describes for MySQL. */
 function onMysql(example: string): string {
   return example
-    .replaceAll("guardPostgres", "guardMysql")
+    .replaceAll("checkPostgresToken", "checkMysqlToken")
     .replace("guard/postgres", "guard/mysql")
     .replace("generated/prisma", "generated/prisma-mysql")
     .replace("= $1 WHERE id = $2", "= ? WHERE id = ?");

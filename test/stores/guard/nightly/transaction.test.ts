@@ -13,7 +13,7 @@ import { mysqlDriver, postgresDriver, testGuardedTransaction } from "../transact
 
 const oldestPg = createRequire(import.meta.url)("pg-8.9") as typeof pg;
 
-await describeWithAllServers(["postgres", "pgbouncer"], "guardPostgresTransaction", () => {
+await describeWithAllServers(["postgres", "pgbouncer"], "postgresGuard", () => {
   let server: RunningServer;
   let pooler: RunningPooler;
   beforeAll(async () => {
@@ -34,7 +34,7 @@ await describeWithAllServers(["postgres", "pgbouncer"], "guardPostgresTransactio
   testRandomPrograms(postgresDriver(pg), () => server.url, 1_000);
 });
 
-await describeWithServers(["mariadb", "mysql-8.4"], "guardMysqlTransaction", (name) => {
+await describeWithServers(["mariadb", "mysql-8.4"], "mysqlGuard", (name) => {
   let server: RunningServer;
   beforeAll(async () => void (server = await startMysql(name)));
   afterAll(() => server?.stop());

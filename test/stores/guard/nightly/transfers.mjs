@@ -9,24 +9,27 @@ const ids = ["0", "1", "2", "3", "4", "5", "6", "7"];
 const BANKS = {
   async redis() {
     const { Redis } = await import("ioredis");
-    const { guardRedisGet } = await import("quorum-lock/guard/redis");
+    const { redisGuard } = await import("quorum-lock/guard/redis");
     const client = new Redis(url);
     for (const id of ids) await client.set(`{${id}}:balance`, 100.5);
     return {
-      transfer: (locker, order) => transfer(locker, client, order),
-      read: async (lease) => Number(await guardRedisGet(client, lease, { key: `{${lease.key}}:balance` })),
+      transfer: (locker, order) => transfer(locker, redisGuard(client), order),
+      read: async (lease) => Number(await redisGuard(client).get(lease, `{${lease.key}}:balance`)),
     };
   },
   async mongodb() {
     const { MongoClient } = await import("mongodb");
-    const { guardMongodb } = await import("quorum-lock/guard/mongodb");
+    const { mongodbGuard } = await import("quorum-lock/guard/mongodb");
     const client = new MongoClient(url);
     const accounts = client.db("test").collection("accounts");
     await accounts.insertMany(ids.map((_id) => ({ _id, balance: 100.5 })));
     return {
       transfer: (locker, order) =>
-        client.withSession((session) => transfer(locker, { accounts, session }, order)),
-      read: async (lease) => (await guardMongodb(accounts, lease, { _id: lease.key })).document.balance,
+        client.withSession((session) =>
+          transfer(locker, { accounts: mongodbGuard(accounts), session }, order),
+        ),
+      read: async (lease) =>
+        (await mongodbGuard(accounts).findOne(lease, { _id: lease.key })).document.balance,
     };
   },
 };

@@ -1,0 +1,185 @@
+/** What the guards for PostgreSQL and MySQL have in common. A {@link SqlDatabase} hides their differences. */
+import { InvalidOptionError, MarkTableMissingError } from "../core/errors/errors.js";
+import {
+  checkInteger,
+  notAFunctionError,
+  optionNames,
+  rejectUnknownOptions,
+  tableParts,
+} from "../core/errors/validate.js";
+import { checkLease, checkLeases, type LeaseLike, type MarkStore, type MultiLeaseLike } from "./lease.js";
+import { refuseNesting } from "./nesting.js";
+import type { FoundTable } from "./query-result.js";
+import {
+  copyOf,
+  MARGIN_MS,
+  MAX_WAIT_MS,
+  runTransaction,
+  sqlOf,
+  type TransactionPool,
+} from "./run-transaction.js";
+
+/** The methods that `postgresGuard` and `mysqlGuard` share. `Tx` has the driver's methods for statements. */
+export interface SqlGuard<Tx> {
+  /**
+   * Runs `callback` in a transaction that only commits if no newer holder has committed one, and resolves to its
+   * result after the commit. If the callback throws, the transaction rolls back. A lease on an array of keys guards
+   * all of them. The isolation level is the session's default.
+   *
+   * **Only statements on `tx` are protected,** and guards don't nest, so pass `tx` to your helpers. Until the callback
+   * has succeeded, a call of any SQL guard fails, and rolls this transaction back. So does a statement that outlasts
+   * the callback, or that would end the transaction, such as COMMIT or MySQL's DDL. Savepoints work. Don't hide a
+   * commit in a procedure or a list of statements: that can only be noticed afterwards.
+   *
+   * **It rolls back if the lease ends or its signal aborts,** because the callback may have stopped halfway. A plain
+   * `{ key, token }` is only checked for its token, so use that to record work that has already happened.
+   *
+   * @throws OutcomeUnknownError if the transaction may have committed. **After any other error, it has not:**
+   * StaleTokenError, RolledBackError, GuardBlockedError, NoTransactionError, MarkTableMissingError, InvalidKeyError,
+   * InvalidOptionError, and the errors of the callback, the pool and the database, unchanged.
+   */
+  transaction<T>(lease: LeaseLike | MultiLeaseLike, callback: (tx: Tx) => T | PromiseLike<T>): Promise<T>;
+  /**
+   * Creates the table of marks, unless it exists. Several hosts may call it at once. Once the table exists, it needs
+   * no CREATE privilege.
+   *
+   * @throws MarkTableMissingError if only another schema or database has a table of that name, because a second table
+   * would let stale writes through. Say which one you mean with a qualified `table`.
+   */
+  createTable(): Promise<void>;
+  /** The same marks, for `httpGuard`. */
+  readonly marks: MarkStore;
+}
+
+/** Says where a SQL guard stores its marks. */
+export interface MarksTableOptions {
+  /**
+   * The table of marks, such as "shop.marks". Default "quorum_lock_marks". An unqualified name refers to PostgreSQL's
+   * `public` schema, regardless of `search_path`, or to the default database of a MySQL connection.
+   */
+  readonly table?: string | undefined;
+}
+
+/** Options for `postgresGuard` and `mysqlGuard`. */
+export interface SqlGuardOptions extends MarksTableOptions {
+  /**
+   * The longest pause between two statements, in milliseconds. After that, the server ends the session and rolls back,
+   * so that a frozen holder can't block the next one. Default 10,000, and at most a day. MySQL and MariaDB round it up
+   * to whole seconds.
+   */
+  readonly idleTimeoutMs?: number | undefined;
+  /**
+   * How long the guard waits for another transaction on the key before it throws `GUARD_BLOCKED`, in milliseconds. The
+   * default is `idleTimeoutMs` plus 5,000, which outlasts a frozen holder. A shorter lock timeout of the session takes
+   * precedence. MySQL and MariaDB round it up to whole seconds, and also apply it to the row locks of your statements.
+   */
+  readonly waitMs?: number | undefined;
+}
+
+/** Options for checking a token outside a guard's own transaction. */
+export interface TokenCheckOptions extends MarksTableOptions {
+  /**
+   * How long the check waits for another holder's transaction before it throws `GUARD_BLOCKED`, in milliseconds.
+   * Default 5,000. A shorter lock timeout of the session takes precedence. MariaDB rounds it up to whole seconds.
+   * MySQL can't set it for one statement, and always uses `innodb_lock_wait_timeout` (50 s by default).
+   */
+  readonly waitMs?: number | undefined;
+}
+
+/** Validated options. @internal */
+export interface SqlSettings {
+  /** The public function's name, for messages. */
+  readonly call: string;
+  /** Undefined if the table's name is unqualified. */
+  readonly schema: string | undefined;
+  readonly name: string;
+  readonly waitMs: number;
+  readonly idleTimeoutMs: number;
+}
+
+/** The caller's database. @internal */
+export interface SqlDatabase<Tx> extends TransactionPool<Tx> {
+  readonly marks: MarkStore;
+  /** The quoted name of the table of marks. */
+  readonly table: string;
+  /** Looks for a table with that name in every schema or database, and prefers our own. */
+  findTable(): Promise<FoundTable | undefined>;
+  createTable(): PromiseLike<unknown>;
+}
+
+/** @internal */
+export function sqlGuard<Tx>(database: SqlDatabase<Tx>, settings: SqlSettings): SqlGuard<Tx> {
+  return {
+    marks: database.marks,
+
+    async transaction(lease, callback) {
+      const call = `${settings.call}.transaction`;
+      await refuseNesting(call);
+      const leases = checkLeases(lease);
+      if (typeof callback !== "function") throw notAFunctionError(`${call}(callback)`, callback);
+      return runTransaction(database, { ...settings, call, lease, leases }, callback);
+    },
+
+    async createTable() {
+      await refuseNesting(`${settings.call}.createTable`);
+      // `IF NOT EXISTS` fails without the CREATE privilege, even if the table exists.
+      const found = await database.findTable();
+      if (found?.isOurs === true) return;
+      // Suppose that two services with different default databases write the same rows. If each had a table of its own,
+      // neither would see the other's marks.
+      if (found !== undefined && settings.schema === undefined)
+        throw new MarkTableMissingError(database.table, { existingTable: found.name });
+      await database.createTable();
+    },
+  };
+}
+
+/** Returns a guard's `query` or `execute`, which runs one statement in a transaction of its own. @internal */
+export function oneStatement<Method extends string>(
+  database: SqlDatabase<Record<Method, (...args: never[]) => unknown>>,
+  settings: SqlSettings,
+  method: Method,
+): <Result>(lease: LeaseLike, ...statement: unknown[]) => Promise<Result> {
+  const call = `${settings.call}.${method}`;
+  const forSeveralKeys =
+    `Each ${method} commits by itself, so a transfer could keep its debit and lose its credit. ` +
+    "Run all statements in one transaction(lease, callback)";
+
+  return async (lease, ...statement) => {
+    // The caller may reuse its array of values while this call waits for its turn.
+    const args = statement.map((arg) => copyOf(arg));
+    await refuseNesting(call);
+    const leases = [checkLease(lease, forSeveralKeys)] as const;
+    if (sqlOf(args[0]) === "") throw new InvalidOptionError(`${call}(sql)`, "a statement", args[0]);
+    const plan = { ...settings, call, lease, leases };
+    return runTransaction(database, plan, (tx) => Reflect.apply(tx[method], tx, args));
+  };
+}
+
+const TABLE = "quorum_lock_marks";
+const IDLE_TIMEOUT_MS = 10_000;
+const MAX_IDLE_TIMEOUT_MS = 86_400_000;
+/** This gives an ordinary transaction of the previous holder time to finish. */
+const CHECK_WAIT_MS = 5_000;
+
+const OPTIONS = {
+  guard: optionNames<SqlGuardOptions>({ table: true, idleTimeoutMs: true, waitMs: true }),
+  check: optionNames<TokenCheckOptions>({ table: true, waitMs: true }),
+  schema: optionNames<MarksTableOptions>({ table: true }),
+};
+
+/** Throws `INVALID_OPTION`. @internal */
+export function readSqlOptions(
+  call: string,
+  kind: keyof typeof OPTIONS,
+  options: SqlGuardOptions,
+): SqlSettings {
+  rejectUnknownOptions(options, OPTIONS[kind], `the options of ${call}()`);
+  const { table = TABLE, idleTimeoutMs = IDLE_TIMEOUT_MS } = options;
+  checkInteger({ call, name: "idleTimeoutMs" }, idleTimeoutMs, { min: 1, max: MAX_IDLE_TIMEOUT_MS });
+  const { waitMs = kind === "guard" ? idleTimeoutMs + MARGIN_MS : CHECK_WAIT_MS } = options;
+  checkInteger({ call, name: "waitMs" }, waitMs, { min: 1, max: MAX_WAIT_MS });
+
+  const [name = table, schema] = tableParts({ call, name: "table" }, table).toReversed();
+  return { call, schema, name, waitMs, idleTimeoutMs };
+}
