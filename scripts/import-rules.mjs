@@ -147,11 +147,11 @@ const RULES = [
     types: [BACKEND, "core/store/store", "core/protocol/lock-record"],
   },
 
-  ...["index", "types"].map((of) => ({
-    of,
+  {
+    of: "index",
     may: ["core/errors/errors", "core/api/create-locker"],
     types: ["(core|backends|guard|config|jobs)/"],
-  })),
+  },
   {
     of: "adapter",
     may: ["core/protocol/(lock-record|key-queue)", "core/store/", "backends/shared/"],

@@ -1,4 +1,5 @@
 /** Human-readable durations: "500ms", "30s", "1m30s", "2h", "7d". */
+import { formatMs } from "../core/errors/format.js";
 
 const UNITS_MS = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1000, ms: 1 } as const;
 
@@ -19,19 +20,6 @@ export function readDurationMs(text: string): { readonly ms: number } | { readon
   // wrote.
   const wholeMs = Math.round(sumMs);
   return Math.abs(sumMs - wholeMs) > 1e-3 ? { rule: "a whole number of milliseconds" } : { ms: wholeMs };
-}
-
-/** Formats milliseconds, rounded to three significant digits below a minute: "250ms", "7.42s", "1m30s". */
-export function formatMs(ms: number): string {
-  if (ms < 1000) return `${Math.round(ms)}ms`;
-  if (ms < 60_000) return `${Number((ms / 1000).toPrecision(3))}s`;
-  const seconds = Math.round(ms / 1000);
-  const parts = [
-    [Math.floor(seconds / 3600), "h"],
-    [Math.floor(seconds / 60) % 60, "m"],
-    [seconds % 60, "s"],
-  ] as const;
-  return parts.map(([count, unit]) => (count === 0 ? "" : `${count}${unit}`)).join("");
 }
 
 /** Milliseconds without rounding, such that {@link readDurationMs} reads the same value. */

@@ -6,5 +6,5 @@ export type { JobProblem, JobReport, RunReport } from "./records/job-report.js";
 export type { Outcome as RunState } from "./rules/job-record.js";
 export type { RunOnceOptions } from "./run/run-once-options.js";
 export type { RunOptions, ScheduledRun } from "./run/run-options.js";
-export type { RunOutcome } from "./run/run-outcome.js";
+export type { RunOnceResult } from "./run/run-once-result.js";
 export type { ScheduledFunction, ScheduledJob, ScheduleOptions } from "./schedule/schedule-options.js";

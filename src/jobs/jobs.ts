@@ -3,7 +3,7 @@ import type { JobEvents } from "./records/job-events.js";
 import type { JobReport } from "./records/job-report.js";
 import type { RunOnceOptions } from "./run/run-once-options.js";
 import type { ScheduledRun } from "./run/run-options.js";
-import type { RunOutcome } from "./run/run-outcome.js";
+import type { RunOnceResult } from "./run/run-once-result.js";
 import type { ScheduledFunction, ScheduledJob, ScheduleOptions } from "./schedule/schedule-options.js";
 
 /** Runs jobs on one of many hosts, and reads their records. Before 1.0, any release may change the reports. */
@@ -38,7 +38,7 @@ export interface Jobs {
     key: string,
     options: RunOnceOptions,
     job: (run: ScheduledRun) => T | Promise<T>,
-  ): Promise<RunOutcome<T>>;
+  ): Promise<RunOnceResult<T>>;
   /**
    * Runs a job on a cron schedule. Each run executes on a single host, no matter how many hosts call this method.
    *

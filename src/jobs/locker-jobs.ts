@@ -15,7 +15,7 @@ import type { JobEvents } from "./records/job-events.js";
 import type { JobReport } from "./records/job-report.js";
 import type { RunOnceOptions } from "./run/run-once-options.js";
 import type { ScheduledRun } from "./run/run-options.js";
-import type { RunOutcome } from "./run/run-outcome.js";
+import type { RunOnceResult } from "./run/run-once-result.js";
 import type { ScheduledFunction, ScheduledJob, ScheduleOptions } from "./schedule/schedule-options.js";
 
 export class LockerJobs implements Jobs {
@@ -45,7 +45,7 @@ export class LockerJobs implements Jobs {
     key: string,
     options: RunOnceOptions,
     job: (run: ScheduledRun) => T | Promise<T>,
-  ): Promise<RunOutcome<T>> {
+  ): Promise<RunOnceResult<T>> {
     if (typeof job !== "function") throw notAFunctionError("job", job);
     return runOnce(this.#context, key, options, job);
   }

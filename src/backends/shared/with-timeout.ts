@@ -1,6 +1,7 @@
 /** A timeout for custom adapters whose client library has none. The built-in adapters use `link.ts` instead. */
 import { BackendError } from "../../core/errors/errors.js";
 import { MAY_STILL_EXECUTE } from "../../core/errors/remedies.js";
+import { formatMs } from "../../core/errors/format.js";
 import { realTime } from "../../core/runtime/real-time.js";
 
 export interface Bound {
@@ -15,7 +16,7 @@ export function withTimeout<T>(bound: Bound, call: () => Promise<T>): Promise<T>
   const { backend, timeoutMs, onTimeout } = bound;
   return new Promise((resolve, reject) => {
     const timer = realTime.setTimeout(() => {
-      const detail = `no response within ${timeoutMs} ms ${MAY_STILL_EXECUTE}`;
+      const detail = `no response within ${formatMs(timeoutMs)} ${MAY_STILL_EXECUTE}`;
       reject(new BackendError("BACKEND_TIMEOUT", { backend, detail }));
       onTimeout?.();
     }, timeoutMs);

@@ -1,5 +1,5 @@
 /** The methods for inspecting and repairing locks. See `docs/operating/runbook.md`. */
-import type { ListOptions, QuestionOptions } from "../options/calls.js";
+import type { ListOptions, AbortOptions } from "../options/calls.js";
 import type { ServerList, ChangeServersOptions, ServerChangePlan } from "./server-change-plan.js";
 import type { BootstrapOptions, BootstrapReport } from "./bootstrap.js";
 import type { BackendHealth, HealthOptions } from "./check-health.js";
@@ -21,7 +21,7 @@ export interface Admin {
    * It reads every possible permit and slot, over a hundred keys per backend, and waits for every backend. Concurrent calls
    * take turns. For a plain lock, {@link Locker.isLocked} and {@link Locker.getHolder} are far cheaper.
    */
-  inspect(key: string, options?: QuestionOptions): Promise<LockReport>;
+  inspect(key: string, options?: AbortOptions): Promise<LockReport>;
   /**
    * Lists the keys that are locked on any backend. Each permit and slot is a key of its own.
    * {@link KeyListing.coverage} says whether the list is complete. Locks that are acquired or released during the

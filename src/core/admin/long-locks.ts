@@ -23,7 +23,7 @@ export interface LongLocks {
   /** The last to expire comes first. */
   readonly locks: readonly LongLock[];
   /** False if there may be more, because too many backends are down, have lost data or can't list their keys. */
-  readonly isComplete: boolean;
+  readonly complete: boolean;
 }
 
 /** @internal */
@@ -35,7 +35,7 @@ export async function findLongLocks(core: LockerCore): Promise<LongLocks> {
   }
   return {
     locks: locks.sort((a, b) => b.remainingMs - a.remainingMs),
-    isComplete: listing.coverage.complete,
+    complete: listing.coverage.complete,
   };
 }
 

@@ -30,7 +30,7 @@ import {
   resolveQuestion,
   type AcquireOptions,
   type ListOptions,
-  type QuestionOptions,
+  type AbortOptions,
 } from "../options/calls.js";
 import { checkToken } from "../options/checks.js";
 import type { LockerCore } from "../locker/core.js";
@@ -66,7 +66,7 @@ export class LockerAdmin implements Admin {
     return report;
   }
 
-  async inspect(key: string, options: QuestionOptions = {}): Promise<LockReport> {
+  async inspect(key: string, options: AbortOptions = {}): Promise<LockReport> {
     const asker = { key: checkKey(key), signal: resolveQuestion("inspect", options) };
     return inspectLock(this.#core, this.#locker.questions, asker);
   }
@@ -101,7 +101,7 @@ export class LockerAdmin implements Admin {
     const plan = await planSteps(this.#core, options);
     const atRisk = options.mayFreeLongLocks === true ? undefined : await longLocksAtRisk(this.#core, plan);
     if (atRisk !== undefined) rejectLongLocks(atRisk);
-    if (atRisk?.isComplete === false) options.onProgress?.({ state: "unlisted", servers: [], quorum: 0 });
+    if (atRisk?.complete === false) options.onProgress?.({ state: "unlisted", servers: [], quorum: 0 });
 
     // Commands exclude each other with an ordinary lock. That only avoids wasted work, because the servers also
     // compare ballots. So losing the lock does no harm, and a membership that has permanently lost its quorum can

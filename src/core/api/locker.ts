@@ -4,7 +4,7 @@ import type { Recipes } from "./recipes.js";
 import type {
   AcquireOptions,
   CloseOptions,
-  QuestionOptions,
+  AbortOptions,
   ReadinessOptions,
   WithLockOptions,
 } from "../options/calls.js";
@@ -75,7 +75,7 @@ export interface Locker extends Recipes, AsyncDisposable {
   /**
    * Runs `callback` under the lock, renews the lease while it runs, and releases the lock afterwards. The promise never
    * settles before the callback does. Rejects with the callback's own error, or as `acquire` does. If the lease was lost
-   * while the callback ran, it rejects with `LEASE_LOST`, which carries the callback's result. After `timeoutMs`, it rejects with
+   * while the callback ran, it rejects with `LEASE_LOST`, which carries the callback's result. After `callbackTimeoutMs`, it rejects with
    * `TIMEOUT`.
    *
    * The lock ends when `callback` returns, so await all work inside it, including a transaction's commit. Pass `lease.signal` to
@@ -186,7 +186,7 @@ export interface Locker extends Recipes, AsyncDisposable {
    * }
    * ```
    */
-  isLocked(key: string, options?: QuestionOptions): Promise<boolean>;
+  isLocked(key: string, options?: AbortOptions): Promise<boolean>;
   /**
    * Resolves to the lock's holder, or to undefined if the lock is free. **The answer is out of date at once,** so only use
    * it for display. To do something only if the lock is free, call {@link Locker.tryWithLock}.
@@ -204,7 +204,7 @@ export interface Locker extends Recipes, AsyncDisposable {
    * }
    * ```
    */
-  getHolder(key: string, options?: QuestionOptions): Promise<LockHolder | undefined>;
+  getHolder(key: string, options?: AbortOptions): Promise<LockHolder | undefined>;
   /**
    * The locker's current view of its waiters, leases and backends. It sends no requests and never throws, so it is
    * suitable for metrics. It is not a health check: a new locker knows nothing yet, and an idle one doesn't notice that a

@@ -2,11 +2,11 @@
 import { LockerAdmin } from "./locker-admin.js";
 import { elapsedMs } from "../protocol/time.js";
 import { InvalidOptionError, LockHeldError } from "../errors/errors.js";
-import { notAFunctionError } from "../errors/validate.js";
+import { formatWait } from "../errors/format.js";
 import { withFullTtl } from "../recipes/full-ttl.js";
 import { runAsLeader, type LeaderFunction, type LeaderOptions } from "../recipes/leader.js";
 import { createReadWriteLock, type ReadersByName, type ReadWriteLock } from "../recipes/read-write.js";
-import type { RecipeContext } from "../recipes/recipe.js";
+import { optionsAndCallback, type RecipeContext } from "../recipes/recipe.js";
 import { createSemaphore, type Semaphore, type SemaphoreOptions } from "../recipes/semaphore.js";
 import {
   resolveAcquire,
@@ -18,7 +18,7 @@ import {
   resolveWithLock,
   type AcquireOptions,
   type CloseOptions,
-  type QuestionOptions,
+  type AbortOptions,
   type ReadinessOptions,
   type ResolvedAcquire,
   type ResolvedWithLock,
@@ -186,11 +186,9 @@ export class QuorumLocker implements Locker {
     optionsOrCallback: WithLockOptions | Callback<T>,
     maybeCallback?: Callback<T>,
   ): Promise<T> {
-    const callback = checkCallback("withLock", optionsOrCallback, maybeCallback);
+    const [options, callback] = optionsAndCallback("withLock", optionsOrCallback, maybeCallback);
     const hasOptions = typeof optionsOrCallback !== "function";
-    const resolved = hasOptions
-      ? resolveWithLock(optionsOrCallback, this.#core.resolved)
-      : this.#withLockDefaults;
+    const resolved = hasOptions ? resolveWithLock(options, this.#core.resolved) : this.#withLockDefaults;
     return this.#withLock(wanted, resolved, callback);
   }
 
@@ -203,8 +201,7 @@ export class QuorumLocker implements Locker {
     optionsOrCallback: WithLockOptions | Callback<T>,
     maybeCallback?: Callback<T>,
   ): Promise<{ readonly result: T } | undefined> {
-    const callback = checkCallback("tryWithLock", optionsOrCallback, maybeCallback);
-    const options = typeof optionsOrCallback === "function" ? {} : optionsOrCallback;
+    const [options, callback] = optionsAndCallback("tryWithLock", optionsOrCallback, maybeCallback);
     const resolved = resolveTryWithLock(options, this.#core.resolved);
 
     let hasStarted = false;
@@ -223,7 +220,7 @@ export class QuorumLocker implements Locker {
 
   async #withLock<T>(wanted: Wanted, options: ResolvedWithLock, callback: Callback<T>): Promise<T> {
     const keys = checkKeys(wanted);
-    const how = { key: keys[0] ?? "", timeoutMs: options.timeoutMs };
+    const how = { key: keys[0] ?? "", timeoutMs: options.callbackTimeoutMs };
     if (!options.reentrant || keys.length === 0)
       return runUnder(this.#leaseFor(wanted, await this.#acquire(keys, options)), how, callback);
 
@@ -282,12 +279,12 @@ export class QuorumLocker implements Locker {
     return releaseDetached(this.#core, lock).finally(() => this.#leases.releasing--);
   }
 
-  async isLocked(key: string, options: QuestionOptions = {}): Promise<boolean> {
+  async isLocked(key: string, options: AbortOptions = {}): Promise<boolean> {
     const asker = { key: checkKey(key), signal: resolveQuestion("isLocked", options) };
     return new KeyQuestion(this.#core, this.#questions, asker).isLocked();
   }
 
-  async getHolder(key: string, options: QuestionOptions = {}): Promise<LockHolder | undefined> {
+  async getHolder(key: string, options: AbortOptions = {}): Promise<LockHolder | undefined> {
     const asker = { key: checkKey(key), signal: resolveQuestion("getHolder", options) };
     return new KeyQuestion(this.#core, this.#questions, asker).holder();
   }
@@ -296,7 +293,12 @@ export class QuorumLocker implements Locker {
     return createSemaphore(this.#recipeContext, name, options);
   }
 
-  runAsLeader(name: string, options: LeaderOptions, work: LeaderFunction): Promise<void> {
+  async runAsLeader(
+    name: string,
+    first: LeaderOptions | LeaderFunction,
+    second?: LeaderFunction,
+  ): Promise<void> {
+    const [options, work] = optionsAndCallback("runAsLeader", first, second);
     return runAsLeader(this.#recipeContext, name, options, work);
   }
 
@@ -381,20 +383,6 @@ function quorumDelayMs({ endpoints, membership }: LockerCore, kind: "delayMs" | 
   return quickestMs === Infinity ? Math.min(...endpoints.map((each) => each[kind])) : quickestMs;
 }
 
-function checkCallback<T>(
-  call: string,
-  first: WithLockOptions | Callback<T>,
-  second: Callback<T> | undefined,
-): Callback<T> {
-  if (typeof first === "function" && second !== undefined) {
-    const rule = "called as (key, callback) or (key, options, callback)";
-    throw new InvalidOptionError(call, rule, "(key, callback, …)", `${call} must be ${rule}`);
-  }
-  const callback = typeof first === "function" ? first : second;
-  if (typeof callback !== "function") throw notAFunctionError("callback", callback);
-  return callback;
-}
-
 /** The warning for a single backend that loses its locks on restart, or that doesn't lock at all. */
 function singleBackendWarning({ backends, deployment }: ResolvedOptions): Warning | undefined {
   const [only] = backends;
@@ -410,7 +398,7 @@ function singleBackendWarning({ backends, deployment }: ResolvedOptions): Warnin
   if (durable || inProcess === true || deployment.restartGuard !== "auto") return undefined;
   const message =
     `${backend} is the only backend, and it is not durable. Every restart pauses locking for about ` +
-    `${Math.round(deployment.quarantineMs / 1_000)}s, and a flush can give a held lock a second holder. ` +
+    `${formatWait(deployment.quarantineMs)}, and a flush can give a held lock a second holder. ` +
     "Make it durable, or use three or more backends";
   return { code: "VOLATILE_BACKEND", message, backend };
 }

@@ -58,6 +58,8 @@ export interface Recipes {
    * ```
    */
   runAsLeader(name: string, options: LeaderOptions, work: LeaderFunction): Promise<void>;
+  /** The same without a signal. It campaigns until `work` returns, or the locker closes. */
+  runAsLeader(name: string, work: LeaderFunction): Promise<void>;
   /**
    * Creates a lock that admits many readers or one writer across all hosts. Its locks have the keys `name#slot-1` to
    * `name#slot-16`. A writer must acquire all of them, so this lock is best for data that is read far more often than

@@ -112,7 +112,7 @@ export interface Holder {
   /** The holder's `label` option. By default, its host name and process id. */
   readonly label: string;
   /** Roughly when it acquired the lock, subject to clock skew. Undefined if that cannot be derived from the token. */
-  readonly since: Date | undefined;
+  readonly heldSince: Date | undefined;
 }
 
 /** A lease held by this process that is blocking another call in the same process. */

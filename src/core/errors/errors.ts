@@ -9,7 +9,7 @@ import type {
   StartupWait,
   VoteReport,
 } from "./details.js";
-import { causeChainOf, formatValue, MAX_MESSAGE_LENGTH, onOneLine } from "./format.js";
+import { causeChainOf, formatValue, MAX_MESSAGE_LENGTH, onOneLine, formatMs } from "./format.js";
 import {
   adviceText,
   causesText,
@@ -116,7 +116,19 @@ type InstanceOf<Class extends { readonly prototype: unknown }> = QuorumLockError
 /** Identifies our errors, even those from another copy of this package. */
 const OURS = Symbol.for("quorum-lock.error");
 
-/** The base class of all operational errors. Use `code` to distinguish them. Their fields are stable. Only `BackendError` and `StaleTokenError` have public constructors, for adapters and mark stores. */
+/**
+ * The base class of all operational errors. Use `code` to distinguish them. Their fields are stable.
+ *
+ * Each subclass composes its message from its data, so in your own tests, pass the lock's key and not a message.
+ *
+ * @example
+ * ```ts
+ * import { LeaseLostError, LockHeldError } from "quorum-lock";
+ *
+ * export const held = new LockHeldError("account:7");
+ * export const lost = new LeaseLostError({ key: "account:7", token: 1 }, "expired");
+ * ```
+ */
 export abstract class QuorumLockError extends Error {
   abstract readonly code: ErrorCode;
 
@@ -172,7 +184,7 @@ export class InvalidOptionError extends QuorumLockError {
   readonly rule: string;
   readonly value: unknown;
 
-  /** `message` replaces the standard "must be" wording where that doesn't fit, as for an unknown option. @internal */
+  /** `message` replaces the standard "must be" wording where that doesn't fit, as for an unknown option. */
   constructor(option: OptionName, rule: string, value: unknown, message?: string) {
     const { call, name } = typeof option === "string" ? { call: undefined, name: option } : option;
     const shown = call === undefined ? name : `${call}(…, { ${name} })`;
@@ -192,7 +204,6 @@ export class InvalidKeyError extends QuorumLockError {
   readonly rule: string;
   readonly key: unknown;
 
-  /** @internal */
   constructor(rule: string, key: unknown) {
     super(`a key must be ${rule}; got ${formatValue(key)}`);
     this.rule = rule;
@@ -209,7 +220,7 @@ export class InvalidConfigError extends QuorumLockError {
   /** The rejected value, with secrets redacted. */
   readonly value: string;
 
-  /** `message` replaces the standard "must be" wording where that doesn't fit, as for an unknown name. @internal */
+  /** `message` replaces the standard "must be" wording where that doesn't fit, as for an unknown name. */
   constructor(place: ConfigPlace, rule: string, value: string, message?: string) {
     super(message ?? `${placeText(place)} must be ${rule}; got ${value}`);
     this.place = place;
@@ -225,8 +236,12 @@ export class MissingPackageError extends QuorumLockError {
   /** Installing any one of these packages is sufficient. */
   readonly packages: readonly string[];
 
-  /** `what` is the beginning of the message, such as "this backend needs". @internal */
-  constructor(packages: readonly [string, ...string[]], what: string, problem: PackageProblem) {
+  /** `what` is the beginning of the message, such as "this backend needs". */
+  constructor(
+    packages: readonly [string, ...string[]],
+    what = "quorum-lock needs",
+    problem: PackageProblem = { cause: { code: "MODULE_NOT_FOUND" } },
+  ) {
     super(`${what} ${missingPackageText(packages, problem)}`, "cause" in problem ? problem : undefined);
     this.packages = packages;
   }
@@ -238,8 +253,7 @@ export class SameBackendError extends QuorumLockError {
   readonly code = "SAME_BACKEND";
   readonly backends: readonly [string, string];
 
-  /** @internal */
-  constructor(backends: readonly [string, string], how: string) {
+  constructor(backends: readonly [string, string], how = "the same server") {
     super(
       `backends ${backends[0]} and ${backends[1]} are ${how}; every backend must be an independent server, ` +
         `or one failure would count as two`,
@@ -257,7 +271,7 @@ export class DeploymentMismatchError extends QuorumLockError {
   readonly code = "DEPLOYMENT_MISMATCH";
   readonly backend: string;
 
-  /** `votes` adds the faults of the other backends to the message. @internal */
+  /** `votes` adds the faults of the other backends to the message. */
   constructor(backend: string, options: { readonly cause: Error; readonly votes?: readonly VoteReport[] }) {
     const { cause, votes } = options;
     const others = (votes ?? []).filter((vote) => vote.backend !== backend && vote.vote === "fault");
@@ -337,6 +351,9 @@ export class BackendError extends QuorumLockError {
   }
 }
 
+/** The lock's key, or the error's fields. */
+type AcquireFailure = string | (Pick<AcquireFailureData, "key"> & Partial<AcquireFailureData>);
+
 abstract class AcquireFailureError extends QuorumLockError implements AcquireFailureData {
   readonly key: string;
   /** Not enumerable, but `toJSON` includes it. */
@@ -345,9 +362,11 @@ abstract class AcquireFailureError extends QuorumLockError implements AcquireFai
   readonly waitedMs: number;
   readonly retryAfterMs: number | undefined;
 
-  /** @internal */
-  constructor(message: string, data: AcquireFailureData) {
-    super(message);
+  protected constructor(failure: AcquireFailure, messageOf: (data: AcquireFailureData) => string) {
+    const given = typeof failure === "string" ? { key: failure } : failure;
+    const { key, votes = [], attempts = 1, waitedMs = 0, retryAfterMs } = given;
+    const data = { ...given, key, votes, attempts, waitedMs, retryAfterMs };
+    super(messageOf(data));
     this.key = data.key;
     // Node prints the enumerable fields of an uncaught error. The votes would push its message off the screen.
     Object.defineProperty(this, "votes", { value: data.votes, configurable: true, writable: true });
@@ -362,14 +381,13 @@ export class LockHeldError extends AcquireFailureError {
   override readonly name: string = "LockHeldError";
   readonly code = "LOCK_HELD";
   /** True if the votes are split between several owners, so possibly nobody holds the lock. */
-  readonly contended: boolean;
+  readonly splitVote: boolean;
   /** Undefined if the call did not wait, or if the backends did not identify the holder in time. */
   readonly holder: Holder | undefined;
 
-  /** @internal */
-  constructor(data: AcquireFailureData, reason: HeldReason = { kind: "another-owner" }) {
-    super(withVotes(`lock ${formatValue(data.key)} ${heldText(reason)}`, data), data);
-    this.contended = reason.kind === "contended";
+  constructor(failure: AcquireFailure, reason: HeldReason = { kind: "another-owner" }) {
+    super(failure, (data) => withVotes(`lock ${formatValue(data.key)} ${heldText(reason)}`, data));
+    this.splitVote = reason.kind === "contended";
     this.holder = "holder" in reason ? reason.holder : undefined;
   }
 }
@@ -379,9 +397,9 @@ export class NoQuorumError extends AcquireFailureError {
   override readonly name: string = "NoQuorumError";
   readonly code = "NO_QUORUM";
 
-  /** `hint` says what to do if the backends have never been bootstrapped. @internal */
-  constructor(data: AcquireFailureData, hint?: string) {
-    super(noQuorumForLockText(data, hint), data);
+  /** `hint` says what to do if the backends have never been bootstrapped. */
+  constructor(failure: AcquireFailure, hint?: string) {
+    super(failure, (data) => noQuorumForLockText(data, hint));
   }
 }
 
@@ -390,15 +408,16 @@ export class QuarantinedError extends AcquireFailureError {
   override readonly name: string = "QuarantinedError";
   readonly code = "QUARANTINED";
 
-  /** @internal */
-  constructor(data: AcquireFailureData, hint?: string, startup?: StartupWait) {
-    const advice = adviceText(data.votes);
-    // Each eviction restarts the quarantine, so a countdown would mislead.
-    const text =
-      startup === undefined || data.votes.some(({ cause }) => cause === "eviction")
-        ? withVotes(quarantinedText(data, hint), data)
-        : `lock ${formatValue(data.key)} is unavailable: ${startupTextWithRemedy(startup)}`;
-    super(`${text}${advice && `; ${advice}`}`, data);
+  constructor(failure: AcquireFailure, hint?: string, startup?: StartupWait) {
+    super(failure, (data) => {
+      const advice = adviceText(data.votes);
+      // Each eviction restarts the quarantine, so a countdown would mislead.
+      const text =
+        startup === undefined || data.votes.some(({ cause }) => cause === "eviction")
+          ? withVotes(quarantinedText(data, hint), data)
+          : `lock ${formatValue(data.key)} is unavailable: ${startupTextWithRemedy(startup)}`;
+      return `${text}${advice && `; ${advice}`}`;
+    });
   }
 }
 
@@ -408,8 +427,7 @@ export class AbortedError extends QuorumLockError {
   readonly code = "ABORTED";
   readonly key: string;
 
-  /** @internal */
-  constructor(key: string, reason: unknown) {
+  constructor(key: string, reason?: unknown) {
     super(`the wait for lock ${formatValue(key)} was aborted`, { cause: reason });
     this.key = key;
   }
@@ -420,7 +438,6 @@ export class ClosedError extends QuorumLockError {
   override readonly name: string = "ClosedError";
   readonly code = "CLOSED";
 
-  /** @internal */
   constructor() {
     super("this locker is closed; create a new one with createLocker()");
   }
@@ -435,7 +452,6 @@ export class ShutdownError extends QuorumLockError {
   readonly code = "SHUTDOWN";
   readonly key: string;
 
-  /** @internal */
   constructor(key: string, cause?: unknown) {
     super(
       `job ${formatValue(key)} was asked to stop for the shutdown of this host, so that another host can resume its run`,
@@ -451,7 +467,6 @@ export class NestedRunError extends QuorumLockError {
   readonly code = "NESTED_RUN";
   readonly key: string;
 
-  /** @internal */
   constructor(key: string, outerJob: string) {
     super(
       `runOnce(${formatValue(key)}) is not allowed inside a run of job ${formatValue(outerJob)}. Record the job's progress in your ` +
@@ -477,10 +492,9 @@ export class LeaseLostError extends QuorumLockError {
   /** What was wrong with the backends, if that is why the lease expired. */
   readonly outage: string | undefined;
 
-  /** @internal */
   constructor(
     lease: { readonly key: string; readonly token: number },
-    reason: LossReason | "released" | "too-short",
+    reason: LossReason | "released" | "too-short" = "expired",
     more: {
       readonly what?: string;
       readonly blockedMs?: number | undefined;
@@ -502,7 +516,7 @@ export class LeaseLostError extends QuorumLockError {
   }
 }
 
-/** `TIMEOUT`: a callback took longer than its `timeoutMs`. If the callback then threw, that error is the `cause`, unless it reports work that may have been completed, and so is thrown itself. */
+/** `TIMEOUT`: a callback took longer than its `callbackTimeoutMs`, or a job than its `timeoutMs`. If the callback then threw, that error is the `cause`, unless it reports work that may have been completed, and so is thrown itself. */
 export class TimeoutError extends QuorumLockError {
   override readonly name: string = "TimeoutError";
   readonly code = "TIMEOUT";
@@ -513,7 +527,6 @@ export class TimeoutError extends QuorumLockError {
   /** The callback's return value, if it returned. Loggers don't see it, because it may be secret. */
   declare readonly result: unknown;
 
-  /** @internal */
   constructor(
     { key, timeoutMs }: { readonly key: string; readonly timeoutMs: number },
     more: {
@@ -529,9 +542,12 @@ export class TimeoutError extends QuorumLockError {
     const next =
       callback?.isRetried === true ? `. ${RETRIED_ELSEWHERE}` : ", so check what it did before you repeat it";
     const advice = callback === undefined ? "" : `. It has since returned${next}`;
-    super(what ?? `the callback of ${formatValue(key)} timed out after ${timeoutMs} ms${advice}${loss}`, {
-      cause,
-    });
+    super(
+      what ?? `the callback of ${formatValue(key)} timed out after ${formatMs(timeoutMs)}${advice}${loss}`,
+      {
+        cause,
+      },
+    );
     this.key = key;
     this.timeoutMs = timeoutMs;
     this.returned = callback !== undefined;
@@ -573,7 +589,7 @@ export class NoTransactionError extends QuorumLockError {
   override readonly name: string = "NoTransactionError";
   readonly code = "NO_TRANSACTION";
 
-  /** `refusal` describes a statement or a nested call that a guarded transaction didn't allow. @internal */
+  /** `refusal` describes a statement or a nested call that a guarded transaction didn't allow. */
   constructor(guard: string, refusal?: string) {
     super(
       refusal !== undefined
@@ -597,17 +613,16 @@ export class MarkTableMissingError extends QuorumLockError {
   /** Creates the table. Undefined if there is an `existingTable`, because separate marks would let stale writes through. */
   readonly statement: string | undefined;
 
-  /** @internal */
   constructor(
     table: string,
-    { statement, existingTable }: { readonly statement: string; readonly existingTable: string | undefined },
-    cause: unknown,
+    { statement, existingTable }: { readonly statement?: string; readonly existingTable: string | undefined },
+    cause?: unknown,
   ) {
     const remedy =
       existingTable === undefined
-        ? `. If another service guards the same data, set the table option to its table. Otherwise create it with: ${statement}`
+        ? `. If another service guards the same data, set the table option to its table. Otherwise call the guard's createTable(), or run: ${statement}`
         : `, but ${existingTable} does. All writers of the same data must share one table, so pass { table: "${existingTable}" }. ` +
-          "Only create a second table if this service shares no data with the users of that one";
+          "If this service shares no data with the users of that table, pass the qualified name of its own, and create that";
     super(`the guard's table ${table} does not exist${remedy}`, { cause });
     this.table = table;
     this.existingTable = existingTable;
@@ -621,7 +636,6 @@ export class MarkCorruptError extends QuorumLockError {
   readonly code = "MARK_CORRUPT";
   readonly key: string;
 
-  /** @internal */
   constructor(key: string, where: string, cause?: unknown) {
     super(
       `write refused: the high-water mark of ${formatValue(key)} in ${where} is not a token: another application is writing there`,
@@ -637,7 +651,6 @@ export class DocumentMissingError extends QuorumLockError {
   readonly code = "DOCUMENT_MISSING";
   readonly key: string;
 
-  /** @internal */
   constructor(key: string, collection: string) {
     super(
       `write refused: the document of ${formatValue(key)} in ${collection} was deleted, replaced or rolled back ` +
@@ -653,8 +666,7 @@ export class GuardBlockedError extends QuorumLockError {
   readonly code = "GUARD_BLOCKED";
   readonly key: string;
 
-  /** @internal */
-  constructor(key: string, advice: string, cause?: unknown) {
+  constructor(key: string, advice = "Retry in a new transaction", cause?: unknown) {
     super(`write refused: another transaction is blocking ${formatValue(key)}. ${advice}`, { cause });
     this.key = key;
   }
@@ -673,10 +685,11 @@ export class RolledBackError extends QuorumLockError {
   readonly code = "ROLLED_BACK";
   readonly key: string;
 
-  /** @internal */
   constructor(
     key: string,
-    { what = "wrote nothing", why, todo = "You can run it again" }: RollbackReason,
+    { what = "wrote nothing", why, todo = "You can run it again" }: RollbackReason = {
+      why: "its connection failed",
+    },
     cause?: unknown,
   ) {
     super(`the guarded call for ${formatValue(key)} ${what}, because ${why}. ${todo}`, { cause });
@@ -690,8 +703,7 @@ export class OutcomeUnknownError extends QuorumLockError {
   readonly code = "OUTCOME_UNKNOWN";
   readonly key: string;
 
-  /** @internal */
-  constructor(key: string, why: string, cause?: unknown) {
+  constructor(key: string, why = "its reply was lost", cause?: unknown) {
     super(
       `the outcome of a guarded call for ${formatValue(key)} is unknown, because ${why}. ` +
         "Before you repeat a write, acquire the lock again and check through the guard whether it was applied",

@@ -17,6 +17,24 @@ export function formatValue(value: unknown): string {
   return typeof value === "bigint" ? `${value}n` : String(value);
 }
 
+/** A duration for a message, rounded to three significant digits below a minute: "250ms", "7.42s", "1m30s". */
+export function formatMs(ms: number): string {
+  if (ms < 1000) return `${Math.round(ms)}ms`;
+  if (ms < 60_000) return `${Number((ms / 1000).toPrecision(3))}s`;
+  const seconds = Math.round(ms / 1000);
+  const parts = [
+    [Math.floor(seconds / 3600), "h"],
+    [Math.floor(seconds / 60) % 60, "m"],
+    [seconds % 60, "s"],
+  ] as const;
+  return parts.map(([count, unit]) => (count === 0 ? "" : `${count}${unit}`)).join("");
+}
+
+/** A time that the reader has to wait, rounded up to whole seconds. */
+export function formatWait(ms: number): string {
+  return formatMs(Math.ceil(ms / 1_000) * 1_000);
+}
+
 /** The message of anything that was thrown. */
 export function messageOf(error: unknown): string {
   try {

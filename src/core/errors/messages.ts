@@ -8,7 +8,7 @@ import type {
   StartupWait,
   VoteReport,
 } from "./details.js";
-import { formatList, formatValue } from "./format.js";
+import { formatList, formatValue, formatMs, formatWait } from "./format.js";
 import { remedyFor, SKIP_STARTUP_WAIT, specificRemedy, LEAVE_CACHE } from "./remedies.js";
 
 /** For example, "variable QUORUM_LOCK_TTL" or "quorum-lock.yaml:3:7: ttl". */
@@ -70,7 +70,7 @@ export function heldText(reason: HeldReason): string {
   switch (reason.kind) {
     case "another-owner": {
       if (reason.holder === undefined) return "is held by another owner";
-      const since = reason.holder.since?.toISOString().replace(/\.\d+/, "");
+      const since = reason.holder.heldSince?.toISOString().replace(/\.\d+/, "");
       return `is held by ${reason.holder.label}${since === undefined ? "" : ` since about ${since}`}`;
     }
     case "this-process": {
@@ -108,7 +108,7 @@ export function quarantinedText(
   const names = votes.filter(({ vote }) => vote === "quarantined").map(({ backend }) => backend);
   const who = names.length === 0 ? "a backend" : formatList(names);
   const what = hint === undefined ? "may have lost locks, probably in a restart" : "may have lost locks";
-  const when = retryAfterMs === undefined ? "after the quarantine" : `in ${durationText(retryAfterMs)}`;
+  const when = retryAfterMs === undefined ? "after the quarantine" : `in ${formatMs(retryAfterMs)}`;
   const advice = hint ?? "retry then";
   return `lock ${formatValue(key)} is unavailable: ${who} ${what}. Locking resumes ${when}; ${advice}`;
 }
@@ -120,7 +120,7 @@ export function startupText({ backends, leftMs }: StartupWait): string {
 }
 
 export function waitText(ms: number): string {
-  return `wait ${Math.ceil(ms / 1_000)}s`;
+  return `wait ${formatWait(ms)}`;
 }
 
 export function startupTextWithRemedy(wait: StartupWait): string {
@@ -179,15 +179,15 @@ export function adviceText(votes: readonly VoteReport[]): string {
 
 function attemptsText({ attempts, waitedMs }: AcquireFailureData): string {
   if (attempts === 0) {
-    return waitedMs === 0 ? "" : `${durationText(waitedMs)} behind other calls in this process`;
+    return waitedMs === 0 ? "" : `${formatMs(waitedMs)} behind other calls in this process`;
   }
 
   const text = attempts === 1 ? "one attempt" : `${attempts} attempts`;
-  return waitedMs < 1 ? text : `${text} in ${durationText(waitedMs)}`;
+  return waitedMs < 1 ? text : `${text} in ${formatMs(waitedMs)}`;
 }
 
 function voteText({ backend, vote, remainingMs, cause }: VoteReport): string {
-  const remaining = remainingMs === undefined ? "" : ` for another ${durationText(remainingMs)}`;
+  const remaining = remainingMs === undefined ? "" : ` for another ${formatMs(remainingMs)}`;
   switch (vote) {
     case "granted":
     case "held":
@@ -262,12 +262,8 @@ const LOSS_TEXTS: Readonly<Record<Loss["reason"], LossText>> = {
 function blockedText(ms: number): LossText {
   return {
     why:
-      `this process was stalled for ${(ms / 1_000).toFixed(1)} s, because a callback blocked the event loop or the ` +
+      `this process was stalled for ${formatMs(ms)}, because a callback blocked the event loop or the ` +
       "process was suspended",
     nextStep: `${REACQUIRE}. Move blocking code to a child process or a worker thread`,
   };
-}
-
-function durationText(ms: number): string {
-  return ms < 1000 ? `${Math.ceil(ms)} ms` : `${(ms / 1000).toFixed(1)} s`;
 }

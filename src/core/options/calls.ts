@@ -46,7 +46,7 @@ export interface CallbackOptions extends AcquireOptions {
    * call's error with `returned`: those are passed on. To free the lock of a callback that hangs, pass
    * `ttlMs` with `keepAlive: false` instead. Default: no limit.
    */
-  readonly timeoutMs?: number | undefined;
+  readonly callbackTimeoutMs?: number | undefined;
 }
 
 /** Options for `withLock`. */
@@ -74,13 +74,13 @@ export interface ReadinessOptions {
 }
 
 /** Options for `isLocked`, `getHolder` and `inspect`. */
-export interface QuestionOptions {
+export interface AbortOptions {
   /** Aborts the call, which then rejects with `ABORTED`. */
   readonly signal?: AbortSignal | undefined;
 }
 
 /** Options for `list`. */
-export interface ListOptions extends QuestionOptions {
+export interface ListOptions extends AbortOptions {
   /** List only keys with this prefix. Default: all keys. */
   readonly prefix?: string | undefined;
   /** The maximum number of keys. Default 10,000. */
@@ -102,12 +102,22 @@ export interface ResolvedAcquire {
 
 /** {@link CallbackOptions} after validation, with defaults applied. */
 export interface ResolvedCallback extends ResolvedAcquire {
-  readonly timeoutMs: number | undefined;
+  readonly callbackTimeoutMs: number | undefined;
 }
 
 /** {@link WithLockOptions} after validation, with defaults applied. */
 export interface ResolvedWithLock extends ResolvedCallback {
   readonly reentrant: boolean;
+}
+
+/** In other libraries, `timeoutMs` may limit the wait or the work, so its error explains both of ours. */
+export function rejectUnknownLockOptions(options: object, known: ReadonlySet<string>, which: string): void {
+  if ("timeoutMs" in Object(options)) {
+    const rule = "waitMs to limit the wait for the lock, or callbackTimeoutMs to limit a callback";
+    const value: unknown = Reflect.get(options, "timeoutMs");
+    throw new InvalidOptionError("timeoutMs", rule, value, `unknown option "timeoutMs"; use ${rule}`);
+  }
+  rejectUnknownOptions(options, known, which);
 }
 
 const ACQUIRE_NAMES = { ttlMs: true, waitMs: true, signal: true, keepAlive: true, label: true } as const;
@@ -119,7 +129,7 @@ export function resolveAcquire(
   locker: ResolvedOptions,
   caller: CallerName,
 ): ResolvedAcquire {
-  rejectUnknownOptions(options, ACQUIRE_OPTIONS, "the acquire options");
+  rejectUnknownLockOptions(options, ACQUIRE_OPTIONS, "the acquire options");
   const { ttlMs, waitMs, signal, keepAlive, label } = options;
 
   checkSignal(signal);
@@ -164,25 +174,26 @@ function withoutWait<T extends ResolvedAcquire>(resolved: T, { waitMs }: Acquire
   return { ...resolved, waitMs: 0 };
 }
 
-const CALLBACK_OPTIONS = optionNames<CallbackOptions>({ ...ACQUIRE_NAMES, timeoutMs: true });
+const CALLBACK_OPTIONS = optionNames<CallbackOptions>({ ...ACQUIRE_NAMES, callbackTimeoutMs: true });
 
 /** Checks the options of a call that runs a callback. Throws `INVALID_OPTION`. */
 export function resolveCallback(options: CallbackOptions, locker: ResolvedOptions): ResolvedCallback {
-  rejectUnknownOptions(options, CALLBACK_OPTIONS, "the callback's options");
-  const { timeoutMs, ...acquire } = options;
-  if (timeoutMs !== undefined) checkInteger("timeoutMs", timeoutMs, { min: 1, max: LIMITS.maxTimeoutMs });
-  return { ...resolveAcquire(acquire, locker, "callback"), timeoutMs };
+  rejectUnknownLockOptions(options, CALLBACK_OPTIONS, "the callback's options");
+  const { callbackTimeoutMs, ...acquire } = options;
+  if (callbackTimeoutMs !== undefined)
+    checkInteger("callbackTimeoutMs", callbackTimeoutMs, { min: 1, max: LIMITS.maxTimeoutMs });
+  return { ...resolveAcquire(acquire, locker, "callback"), callbackTimeoutMs };
 }
 
 const WITH_LOCK_OPTIONS = optionNames<WithLockOptions>({
   ...ACQUIRE_NAMES,
   reentrant: true,
-  timeoutMs: true,
+  callbackTimeoutMs: true,
 });
 
 /** Checks the options of one `withLock`. Throws `INVALID_OPTION`. */
 export function resolveWithLock(options: WithLockOptions, locker: ResolvedOptions): ResolvedWithLock {
-  rejectUnknownOptions(options, WITH_LOCK_OPTIONS, "the withLock options");
+  rejectUnknownLockOptions(options, WITH_LOCK_OPTIONS, "the withLock options");
   const { reentrant = false, ...callback } = options;
   if (typeof reentrant !== "boolean") throw new InvalidOptionError("reentrant", "true or false", reentrant);
   return { ...resolveCallback(callback, locker), reentrant };
@@ -212,10 +223,10 @@ export function resolveReadiness(options: ReadinessOptions): number {
   return checkInteger("timeoutMs", timeoutMs, { min: 1, max: LIMITS.maxTimeoutMs });
 }
 
-const QUESTION_OPTIONS = optionNames<QuestionOptions>({ signal: true });
+const QUESTION_OPTIONS = optionNames<AbortOptions>({ signal: true });
 
 /** Checks the options of one question, and returns its `signal`. Throws `INVALID_OPTION`. */
-export function resolveQuestion(call: string, options: QuestionOptions): AbortSignal | undefined {
+export function resolveQuestion(call: string, options: AbortOptions): AbortSignal | undefined {
   rejectUnknownOptions(options, QUESTION_OPTIONS, `the ${call} options`);
   return checkSignal(options.signal);
 }

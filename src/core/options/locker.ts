@@ -270,9 +270,11 @@ function defaultLabel(): string {
   return host.slice(ofProcess.length - MAX_LABEL_BYTES) + ofProcess;
 }
 
+const FOR_URLS = "for URLs, use openLocker from quorum-lock/config";
+
 function resolveBackends(backends: readonly Backend[]): readonly Backend[] {
   if (!Array.isArray(backends) || backends.length === 0) {
-    throw new InvalidOptionError("backends", "an array of at least one backend", backends);
+    throw new InvalidOptionError("backends", `an array of at least one backend (${FOR_URLS})`, backends);
   }
   if (backends.length > LIMITS.maxBackends) {
     throw new InvalidOptionError("backends", `at most ${LIMITS.maxBackends} backends`, backends.length);
@@ -281,7 +283,11 @@ function resolveBackends(backends: readonly Backend[]): readonly Backend[] {
   const list: readonly Backend[] = [...backends];
   list.forEach((backend, i) => {
     if (typeof backend?.open !== "function" || typeof backend.name !== "string") {
-      throw new InvalidOptionError(`backends[${i}]`, "a backend, such as redis(client) or memory()", backend);
+      throw new InvalidOptionError(
+        `backends[${i}]`,
+        `a backend, such as redis(client) or memory() (${FOR_URLS})`,
+        backend,
+      );
     }
     if (typeof backend.address !== "string") {
       const rule = "the server and namespace of the backend, from addressOf() in quorum-lock/adapter";

@@ -1,6 +1,6 @@
 /** Leader election: one of many processes runs a function, and another takes over when it stops or fails. */
 import { AbortedError, formatValue, isCleanStop } from "../errors/errors.js";
-import { notAFunctionError, optionNames, rejectUnknownOptions } from "../errors/validate.js";
+import { optionNames, rejectUnknownOptions } from "../errors/validate.js";
 import type { HeldLease } from "../locker/hold/held-lease.js";
 import { CallbackScope } from "../locker/hold/callback-scope.js";
 import { lossOf } from "../locker/hold/run-under.js";
@@ -48,7 +48,6 @@ export async function runAsLeader(
   work: LeaderFunction,
 ): Promise<void> {
   rejectUnknownOptions(options, KNOWN, "the options of runAsLeader");
-  if (typeof work !== "function") throw notAFunctionError("runAsLeader(…, work)", work);
   checkKey(name);
 
   const wanted = resolveAcquire(options, context.core.resolved, "leader");

@@ -3,11 +3,16 @@
  * which all of its readers share. A writer takes all slots.
  */
 import { LockHeldError, type LeaseLostError, type LossReason } from "../errors/errors.js";
-import { optionNames, rejectUnknownOptions } from "../errors/validate.js";
+import { optionNames } from "../errors/validate.js";
 import type { HeldLease } from "../locker/hold/held-lease.js";
 import { runUnder } from "../locker/hold/run-under.js";
 import type { Lease } from "../locker/lease.js";
-import { resolveCallback, type CallbackOptions, type ResolvedCallback } from "../options/calls.js";
+import {
+  rejectUnknownLockOptions,
+  resolveCallback,
+  type CallbackOptions,
+  type ResolvedCallback,
+} from "../options/calls.js";
 import { writerSuffix } from "../protocol/owner.js";
 import { acquireAll } from "./acquire-all.js";
 import { Permits } from "./permits.js";
@@ -20,7 +25,10 @@ import { joinLeases } from "./several-keys.js";
  * Options for `withRead` and `withWrite`. They default to the locker's options. The readers of one locker share a lock,
  * which has the `ttlMs` and `label` of the first.
  */
-export type ReadWriteOptions = Pick<CallbackOptions, "ttlMs" | "waitMs" | "timeoutMs" | "signal" | "label">;
+export type ReadWriteOptions = Pick<
+  CallbackOptions,
+  "ttlMs" | "waitMs" | "callbackTimeoutMs" | "signal" | "label"
+>;
 
 /** A reader's lease. It has no token, because a later reader's token could be lower than an earlier writer's. */
 export type ReadLease = Pick<Lease, "key" | "signal" | "remainingMs" | "assertHeld">;
@@ -58,7 +66,7 @@ export const SLOTS = 16;
 const KNOWN = optionNames<ReadWriteOptions>({
   ttlMs: true,
   waitMs: true,
-  timeoutMs: true,
+  callbackTimeoutMs: true,
   signal: true,
   label: true,
 });
@@ -84,7 +92,7 @@ export function createReadWriteLock(
   const slots = new Permits(context, { name: checkName(name), unit: "slot", count: SLOTS });
 
   function resolve(options: ReadWriteOptions): ResolvedCallback {
-    rejectUnknownOptions(options, KNOWN, "the options of a read or write");
+    rejectUnknownLockOptions(options, KNOWN, "the options of a read or write");
     return resolveCallback(options, context.core.resolved);
   }
 
@@ -107,7 +115,7 @@ export function createReadWriteLock(
 
   return {
     async withRead<T>(first: ReadWriteOptions | ReadCallback<T>, second?: ReadCallback<T>): Promise<T> {
-      const [options, callback] = optionsAndCallback<ReadCallback<T>>("withRead", first, second);
+      const [options, callback] = optionsAndCallback("withRead", first, second);
       const resolved = resolve(options);
       const readers = readersByName.get(name) ?? new Readers(name, slots, context);
       readersByName.set(name, readers);
@@ -122,7 +130,7 @@ export function createReadWriteLock(
           slot = outer?.slot?.isInUse === true ? outer.slot.join() : await readers.enter(resolved, wait);
           return slot.lease;
         });
-        const how = { key: name, timeoutMs: resolved.timeoutMs, release: () => slot.leave() };
+        const how = { key: name, timeoutMs: resolved.callbackTimeoutMs, release: () => slot.leave() };
         return await runUnder(slot.lease, how, (held) =>
           runInside(slot, () => callback(leaseAs(name, held))),
         );
@@ -131,7 +139,7 @@ export function createReadWriteLock(
       }
     },
     async withWrite<T>(first: ReadWriteOptions | WriteCallback<T>, second?: WriteCallback<T>): Promise<T> {
-      const [options, callback] = optionsAndCallback<WriteCallback<T>>("withWrite", first, second);
+      const [options, callback] = optionsAndCallback("withWrite", first, second);
       const resolved = resolve(options);
       let leases: readonly HeldLease[] = [];
       const reported = await context.runCall(name, resolved, async (wait) => {
@@ -149,7 +157,7 @@ export function createReadWriteLock(
       all.signal.addEventListener("abort", () => {
         reported.lose((all.signal.reason as LeaseLostError).reason as LossReason);
       });
-      return runUnder(all, { key: name, timeoutMs: resolved.timeoutMs }, (held) => {
+      return runUnder(all, { key: name, timeoutMs: resolved.callbackTimeoutMs }, (held) => {
         const lease = Object.assign(leaseAs(name, held), { token: reported.token });
         return runInside(undefined, () => callback(lease));
       });

@@ -6,7 +6,7 @@ import type { LockerCore } from "../locker/core.js";
 import type { HeldLease } from "../locker/hold/held-lease.js";
 import type { Acquire } from "../locker/hold/internals.js";
 import { awaitBriefly } from "../locker/vote/release.js";
-import type { CallbackOptions, ResolvedAcquire } from "../options/calls.js";
+import type { ResolvedAcquire } from "../options/calls.js";
 import { LIMITS } from "../options/limits.js";
 import { either, within } from "../locker/time/interruption.js";
 import type { Wait } from "../locker/time/wait.js";
@@ -47,18 +47,23 @@ export function checkName(name: string): string {
 }
 
 /** The arguments of a call that takes a callback after optional options. Throws `INVALID_OPTION`. */
-export function optionsAndCallback<Callback extends (...args: never) => unknown>(
+export function optionsAndCallback<Options extends object, Callback extends (...args: never) => unknown>(
   call: string,
-  first: CallbackOptions | Callback,
+  first: Options | Callback,
   second: Callback | undefined,
-): [options: CallbackOptions, callback: Callback] {
+): [options: Partial<Options>, callback: Callback] {
   if (typeof first !== "function") {
     if (typeof second !== "function") throw notAFunctionError("callback", second);
     return [first, second];
   }
-  if (second === undefined) return [{}, first];
-  const rule = "called as (callback) or (options, callback)";
-  throw new InvalidOptionError(call, rule, "(callback, …)", `${call} must be ${rule}`);
+  if (second === undefined) return [{}, first as Callback];
+  const rule = "called with its options before its callback";
+  throw new InvalidOptionError(
+    call,
+    rule,
+    "(callback, …)",
+    `${call} must be ${rule}: (…, options, callback)`,
+  );
 }
 
 /** Waits for a call's own releases, unless it is interrupted. Otherwise its next request could find a key held by itself. */

@@ -71,7 +71,7 @@ export function createSemaphore(context: RecipeContext, name: string, options: S
     async withPermit<T>(first: CallbackOptions | Callback<T>, second?: Callback<T>): Promise<T> {
       const [wanted, callback] = optionsAndCallback("withPermit", first, second);
       const options = resolveCallback(wanted, resolved);
-      return runUnder(await acquire(options), { key: name, timeoutMs: options.timeoutMs }, callback);
+      return runUnder(await acquire(options), { key: name, timeoutMs: options.callbackTimeoutMs }, callback);
     },
     acquire: async (wanted = {}) => acquire(resolveAcquire(wanted, resolved, "manual")),
     tryAcquire: async (wanted = {}) => unlessHeld(acquire(resolveTry(wanted, resolved))),

@@ -53,7 +53,7 @@ export function joinLeases(
 class SeveralLeases implements JoinedLease {
   readonly keys: readonly string[];
   readonly tokens: ReadonlyMap<string, number>;
-  readonly leases: readonly HeldLease[];
+  readonly #leases: readonly HeldLease[];
   readonly #core: LockerCore;
   #signal: AbortSignal | undefined;
 
@@ -61,7 +61,11 @@ class SeveralLeases implements JoinedLease {
     this.#core = core;
     this.keys = leases.map(({ key }) => key);
     this.tokens = new Map(leases.map(({ key, token }) => [key, token]));
-    this.leases = leases;
+    this.#leases = leases;
+  }
+
+  get leases(): readonly HeldLease[] {
+    return this.#leases;
   }
 
   get core(): LockerCore {

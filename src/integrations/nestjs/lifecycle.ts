@@ -8,6 +8,7 @@ import type {
 import type { ModulesContainer } from "@nestjs/core";
 import type { Locker } from "../../core/api/locker.js";
 import { formatValue } from "../../core/errors/errors.js";
+import { formatMs } from "../../core/errors/format.js";
 import { createJobs, jobContextOf } from "../../jobs/create-jobs.js";
 import { findJobs, type FoundJob } from "./find-jobs.js";
 import type { ResolvedModuleOptions } from "./module-options.js";
@@ -56,7 +57,7 @@ export class Lifecycle implements OnApplicationBootstrap, OnModuleDestroy, OnApp
 
     for (const name of unfinished) {
       logger.warn(
-        `job ${formatValue(name)} is still running after drainMs (${options.drainMs} ms); shutting down anyway`,
+        `job ${formatValue(name)} is still running after drainMs (${formatMs(options.drainMs)}); shutting down anyway`,
       );
     }
   }

@@ -64,7 +64,7 @@ export function countLocks(
     failed(key, error) {
       const { labels, failed } = groupOf(key);
       failed[failureOf(error)].value++;
-      const since = error instanceof LockHeldError ? error.holder?.since : undefined;
+      const since = error instanceof LockHeldError ? error.holder?.heldSince : undefined;
       if (since) heldElsewhere.set(labels, { labels, sinceMs: since.getTime(), seenMs: Date.now() });
     },
     ended(lease, end, heldMs) {

@@ -30,7 +30,7 @@ export interface JobEvents {
   };
 }
 
-/** Why a run was not started. `RunOutcome` describes each reason. */
+/** Why a run was not started. `RunOnceResult` describes each reason. */
 export type SkipReason =
   | "already-ran"
   | "superseded"

@@ -1,6 +1,7 @@
 /** The options of `runOnce`, and their validation. */
 import { InvalidOptionError } from "../../core/errors/errors.js";
 import { optionNames, rejectUnknownOptions, checkInteger } from "../../core/errors/validate.js";
+import { formatMs } from "../../core/errors/format.js";
 import type { LockerCore } from "../../core/locker/core.js";
 import { calendarOf } from "../../core/locker/time/system.js";
 import { resolveAcquire, type AcquireOptions, type ResolvedAcquire } from "../../core/options/calls.js";
@@ -139,7 +140,7 @@ function checkScheduledAt(
 
   if (Number.isNaN(ms)) refuse("a valid Date");
   // A claim in the future would block every run until then.
-  if (ms > latestMs + clockSkewMs) refuse(`at most ${clockSkewMs} ms (clockSkewMs) in the future`);
+  if (ms > latestMs + clockSkewMs) refuse(`at most ${formatMs(clockSkewMs)} (clockSkewMs) in the future`);
   if (ms < nowMs - MAX_LOOKBACK_MS) refuse("at most 40 days in the past");
   if (ms % 1000 !== 0)
     refuse("the scheduled time, in whole seconds and the same on every host, not the current time");

@@ -1,5 +1,4 @@
 /** Turns an error into an exit code and one line that says what to do next. */
-import { formatMs } from "../../config/duration.js";
 import { flagOf, SETTING_NAMES, SETTINGS } from "../../config/schema.js";
 import {
   BackendError,
@@ -14,7 +13,7 @@ import { withRemedy } from "../../core/errors/remedies.js";
 import { CommandLineError, EXIT } from "./exit-codes.js";
 import { elapsedText } from "./output/terminal.js";
 import { keyText } from "../diagnosis/text.js";
-import { onOneLine } from "../../core/errors/format.js";
+import { onOneLine, formatMs } from "../../core/errors/format.js";
 
 export function explain(error: unknown): { readonly exitCode: number; readonly line: string } {
   if (error instanceof CommandLineError) return { exitCode: error.exitCode, line: onOneLine(error.message) };
@@ -71,7 +70,7 @@ function textOf(error: QuorumLockError): string {
 }
 
 function heldText({ key, retryAfterMs, holder }: LockHeldError): string {
-  const heldFor = holder?.since === undefined ? "" : ` for ${elapsedText(holder.since)}`;
+  const heldFor = holder?.heldSince === undefined ? "" : ` for ${elapsedText(holder.heldSince)}`;
   const by = holder === undefined ? "another process" : `${keyText(holder.label)}${heldFor}`;
   const expiry = retryAfterMs === undefined ? "" : ` (expires in ${formatMs(retryAfterMs)} unless renewed)`;
   return `lock ${formatValue(key)} is held by ${by}${expiry}; to wait longer, use --wait 5m`;

@@ -1,6 +1,6 @@
 /** The status and order of backends, for the terminal and the dashboard. */
-import { formatMs } from "../../config/duration.js";
 import { groupedByText } from "../../core/errors/messages.js";
+import { formatMs } from "../../core/errors/format.js";
 import { findingsOf, type BackendReport, type CheckFinding, type CheckReport } from "./diagnose.js";
 import type { BackendClass } from "../../core/locker/query/classify.js";
 import { printable } from "./text.js";

@@ -1,7 +1,7 @@
 /** Turns the health of each backend into the findings that `check` reports. Pure functions. */
 import type { BackendIdentity, Deployment, Finding } from "../../core/store/backend.js";
 import type { StartupWait } from "../../core/errors/details.js";
-import { formatList } from "../../core/errors/format.js";
+import { formatList, formatMs } from "../../core/errors/format.js";
 import { startupText, waitText } from "../../core/errors/messages.js";
 import { majority } from "../../core/protocol/quorum.js";
 import {
@@ -20,7 +20,6 @@ import { isNew, type BackendHealth } from "../../core/admin/check-health.js";
 import { classify, type BackendClass, type Evidence } from "../../core/locker/query/classify.js";
 import { countsText, marginOf, type Counts } from "../../core/locker/query/counts.js";
 import { ALIGN_QUORUM, ignoredQuorumText, movedText } from "../../core/locker/membership/problems.js";
-import { formatMs } from "../../config/duration.js";
 import {
   COMPARE_NAMESPACES,
   FORCE_INIT,

@@ -2,7 +2,7 @@
  * What an operator sees of a job: its status, why, and where it belongs in a list. `jobs`, `check`, `inspect` and the
  * dashboard all use this, so they agree. All strings are printable.
  */
-import { formatMs } from "../../config/duration.js";
+import { formatMs } from "../../core/errors/format.js";
 import type { JobProblem, JobReport, RunReport } from "../../jobs/records/job-report.js";
 import { MAX_RUNS } from "../../jobs/rules/job-record.js";
 import { ageText, keyText, printable, roughMs, timeText } from "./text.js";

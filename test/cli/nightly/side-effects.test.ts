@@ -1,7 +1,7 @@
 /** Our table must not stop a subscriber, or lock the application out, unnoticed. For pg_dump, see `../backups.test.ts`. */
 import { readFileSync } from "node:fs";
 import { expect } from "vitest";
-import { postgresSchema } from "../../../src/backends/postgres.js";
+import { postgresLocksSchema } from "../../../src/backends/postgres.js";
 import { eventually } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { askPostgres, test as serversTest } from "../with-servers.js";
@@ -69,7 +69,7 @@ await describeWithServer("postgres", "an application whose migrations use anothe
     await askPostgres(url, `${ROLES}; ${MAY_CREATE_SCHEMAS}; SET ROLE migrator; ${migration}`);
     expect(await lock(as("app", url))).toEqual([]);
 
-    await askPostgres(reference, postgresSchema());
+    await askPostgres(reference, postgresLocksSchema());
     const definition = `SELECT attname, atttypid, attnotnull, relhasindex, reloptions FROM pg_attribute JOIN pg_class ON oid = attrelid
       WHERE oid = 'quorum_lock.quorum_lock'::regclass ORDER BY attnum`;
     expect(await rowsOf(url, definition)).toEqual(await rowsOf(reference, definition));

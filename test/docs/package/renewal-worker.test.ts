@@ -22,7 +22,7 @@ clearInterval(keepRunning);
 let project: Installed;
 beforeAll(async () => {
   project = await install(["libsql"]);
-  await rm(join(project.dir, "node_modules/quorum-lock/dist/bin/renewal-worker.js"));
+  await rm(join(project.dir, "node_modules/quorum-lock/dist/lib/renewal-worker.js"));
   await project.write("service.mjs", SERVICE);
 });
 afterAll(() => project?.remove());

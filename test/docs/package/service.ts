@@ -11,7 +11,7 @@ const names = Object.keys(entries)
   .filter((entry) => entry !== "./package.json" && entry !== "./nestjs")
   .map((entry) => entry.replace(/^\./, "quorum-lock"));
 
-const ONLY_TYPES = ["quorum-lock/admin", "quorum-lock/types"];
+const ONLY_TYPES = ["quorum-lock/admin"];
 const withValues = names.flatMap((name, i) => (ONLY_TYPES.includes(name) ? [] : `entry${i}`));
 
 /** JavaScript and strict TypeScript at the same time. */

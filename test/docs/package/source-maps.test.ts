@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { install, root, type Installed } from "./installed.js";
 
-const WORKER = "node_modules/quorum-lock/dist/bin/renewal-worker.js";
+const WORKER = "node_modules/quorum-lock/dist/lib/renewal-worker.js";
 const CLI = "node_modules/quorum-lock/dist/bin/main.js";
 
 const LOCK_EMPTY_KEY = `createLocker({ backends: [memory()] }).acquire("").catch((error) => console.log(error.stack));`;
@@ -58,6 +58,12 @@ test("so does an internal error of the CLI", async () => {
   await expect(runMapped("--require", "./break-json.cjs", CLI, "--version")).rejects.toThrow(
     placeOf("src/operator/cli/dispatch.ts", "JSON.parse("),
   );
+});
+
+test("without them, an application's stack traces stay out of the CLI's folder", async () => {
+  const stack = await project.run(process.execPath, ["import.mjs"]);
+  expect(stack).toContain("/dist/lib/");
+  expect(stack).not.toContain("/dist/bin/");
 });
 
 test("no map makes a bundler look for a source file, since the package has none", () => {

@@ -3,57 +3,73 @@
  * `jest.resetModules()`. Here `src` is one copy and `dist` the other, so that no class and no variable of a
  * module is shared.
  */
+import { readFileSync } from "node:fs";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { expect, test } from "vitest";
 import * as memoryAdapter from "../../../src/backends/memory.js";
-import type * as errors from "../../../src/core/errors/errors.js";
 import * as guard from "../../../src/guard/http.js";
+import type * as guardInMemory from "../../../src/guard/memory.js";
 import * as ours from "../../../src/index.js";
 
 const other = <Module>(path: string): Promise<Module> =>
   import(new URL(`../../../dist/${path}`, import.meta.url).href) as Promise<Module>;
 
 const theirs = await other<typeof ours>("index.js");
-const theirErrors = await other<typeof errors>("core/errors/errors.js");
 const theirGuard = await other<typeof guard>("guard/http.js");
+const { memoryGuard: theirMemoryGuard } = await other<typeof guardInMemory>("guard/memory.js");
 const { memory } = memoryAdapter;
 const { memory: theirMemory } = await other<typeof memoryAdapter>("backends/memory.js");
 
-const REFUSAL = { key: "k", votes: [], attempts: 1, waitedMs: 0, retryAfterMs: undefined };
 const LEASE = { key: "k", token: 1 };
 const CAUSE = new Error("why");
 
-/** One of every class. */
+/** One of every class, from the fewest arguments that compile. */
 const MADE = [
-  new theirErrors.InvalidOptionError("ttlMs", "a number", "1"),
-  new theirErrors.InvalidKeyError("a string", 1),
-  new theirErrors.InvalidConfigError({ kind: "variable", name: "HOME" }, "set", "nothing"),
-  new theirErrors.MissingPackageError(["yaml"], "a file needs", { cause: CAUSE }),
-  new theirErrors.SameBackendError(["a", "b"], "the same server"),
-  new theirErrors.DeploymentMismatchError("a", { cause: CAUSE }),
-  new theirErrors.BackendError("BACKEND_TIMEOUT", { backend: "a", detail: "no answer" }),
-  new theirErrors.LockHeldError(REFUSAL),
-  new theirErrors.NoQuorumError(REFUSAL),
-  new theirErrors.QuarantinedError(REFUSAL),
-  new theirErrors.AbortedError("k", CAUSE),
-  new theirErrors.ClosedError(),
-  new theirErrors.ShutdownError("k"),
-  new theirErrors.NestedRunError("charge", "billing"),
-  new theirErrors.LeaseLostError(LEASE, "expired"),
-  new theirErrors.TimeoutError({ key: "k", timeoutMs: 1 }),
-  new theirErrors.StaleTokenError("k", { token: 1, highest: 2 }),
-  new theirErrors.NoTransactionError("guardPostgres"),
-  new theirErrors.MarkTableMissingError(
-    "marks",
-    { statement: "CREATE TABLE", existingTable: undefined },
-    CAUSE,
-  ),
-  new theirErrors.MarkCorruptError("k", "marks"),
-  new theirErrors.DocumentMissingError("k", "accounts"),
-  new theirErrors.GuardBlockedError("k", "Wait", CAUSE),
-  new theirErrors.RolledBackError("k", { why: "a statement failed" }, CAUSE),
-  new theirErrors.OutcomeUnknownError("k", "the reply was lost"),
+  new theirs.InvalidOptionError("ttlMs", "a number", "1"),
+  new theirs.InvalidKeyError("a string", 1),
+  new theirs.InvalidConfigError({ kind: "variable", name: "HOME" }, "set", "nothing"),
+  new theirs.MissingPackageError(["yaml"]),
+  new theirs.SameBackendError(["a", "b"]),
+  new theirs.DeploymentMismatchError("a", { cause: CAUSE }),
+  new theirs.BackendError("BACKEND_TIMEOUT", { backend: "a", detail: "no answer" }),
+  new theirs.LockHeldError("k"),
+  new theirs.NoQuorumError("k"),
+  new theirs.QuarantinedError("k"),
+  new theirs.AbortedError("k"),
+  new theirs.ClosedError(),
+  new theirs.ShutdownError("k"),
+  new theirs.NestedRunError("charge", "billing"),
+  new theirs.LeaseLostError(LEASE),
+  new theirs.TimeoutError({ key: "k", timeoutMs: 1 }),
+  new theirs.StaleTokenError("k", { token: 1, highest: 2 }),
+  new theirs.NoTransactionError("checkPostgresToken"),
+  new theirs.MarkTableMissingError("marks", { existingTable: "shop.marks" }),
+  new theirs.MarkCorruptError("k", "marks"),
+  new theirs.DocumentMissingError("k", "accounts"),
+  new theirs.GuardBlockedError("k"),
+  new theirs.RolledBackError("k"),
+  new theirs.OutcomeUnknownError("k"),
 ];
+
+test("every error publishes its own constructor, and composes a whole message", () => {
+  const declarations = readFileSync(
+    new URL("../../../dist/lib/commonjs/core/errors/errors.d.ts", import.meta.url),
+    "utf8",
+  );
+  for (const { name, message } of MADE) {
+    // Without one, TypeScript would offer the base class's, which takes other arguments.
+    expect(new RegExp(`^export declare class ${name} .*?^}`, "ms").exec(declarations)?.[0]).toContain(
+      "constructor(",
+    );
+    expect(message).not.toMatch(/undefined|NaN|\[object|: $/);
+  }
+  expect(new ours.LockHeldError({ key: "k", retryAfterMs: 5 })).toMatchObject({
+    key: "k",
+    retryAfterMs: 5,
+    votes: [],
+    splitVote: false,
+  });
+});
 
 test("an error is an instance of its class in every copy, and of no other class", () => {
   const classes = Object.entries(ours).filter(([name]) => name.endsWith("Error")) as [string, never][];
@@ -70,14 +86,14 @@ test("another library's error is not one of ours, whatever its code", () => {
   expect(foreign).not.toBeInstanceOf(ours.ClosedError);
   expect(foreign).not.toBeInstanceOf(ours.QuorumLockError);
   class OfTheUser extends ours.ClosedError {}
-  expect(new theirErrors.ClosedError()).not.toBeInstanceOf(OfTheUser);
+  expect(new theirs.ClosedError()).not.toBeInstanceOf(OfTheUser);
   expect(new OfTheUser()).toBeInstanceOf(ours.ClosedError);
 });
 
 test("the code of a fault reaches the locker from a backend of another copy", async () => {
   const full = (name: string): ours.Backend => {
     const backend = theirMemory({ name });
-    const fault = new theirErrors.BackendError("BACKEND_OUT_OF_MEMORY", { backend: name, detail: "full" });
+    const fault = new theirs.BackendError("BACKEND_OUT_OF_MEMORY", { backend: name, detail: "full" });
     return {
       ...backend,
       client: {},
@@ -105,17 +121,17 @@ test("lockers of two copies exclude each other", async () => {
 test("a handler finds the lease that a guard of another copy let through, and answers its refusals", () => {
   const headers = { "fencing-key": "account", "fencing-token": "7" };
   const request = { headers } as unknown as IncomingMessage;
-  const { middleware } = theirGuard.guardHttp({ marks: theirGuard.memoryMarks() });
+  const { middleware } = theirGuard.httpGuard({ marks: theirMemoryGuard().marks });
   middleware(request, {} as ServerResponse, (error) => expect(error).toBeUndefined());
-  expect(guard.fencingOf(request)).toEqual({ key: "account", token: 7 });
+  expect(guard.getRequestLease(request)).toEqual({ key: "account", token: 7 });
   expect(Object.keys(request)).toEqual(["headers"]);
-  expect(guard.problemOf(new theirErrors.StaleTokenError("k", { token: 1, highest: 2 }))).toMatchObject({
+  expect(guard.toProblem(new theirs.StaleTokenError("k", { token: 1, highest: 2 }))).toMatchObject({
     status: 412,
   });
 });
 
 test("a guard refuses with the metadata records of another copy", () => {
-  const marks = theirGuard.memoryMarks();
+  const marks = theirMemoryGuard().marks;
   marks.advance({ key: "account", token: 8 });
   const answered: number[] = [];
   const response = {
@@ -127,6 +143,6 @@ test("a guard refuses with the metadata records of another copy", () => {
   } as unknown as ServerResponse;
   const headers = { "fencing-key": "account", "fencing-token": "7" };
   const next = (): never => expect.fail("it let a stale token pass");
-  guard.guardHttp({ marks }).middleware({ headers } as unknown as IncomingMessage, response, next);
+  guard.httpGuard({ marks }).middleware({ headers } as unknown as IncomingMessage, response, next);
   expect(answered).toEqual([412]);
 });

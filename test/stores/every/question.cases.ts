@@ -14,7 +14,7 @@ export const questionCases: readonly RecipeCase[] = [
 
       expect(await Promise.all([page.isLocked(key), page.isLocked(otherKey)])).toEqual([true, false]);
       const holder = await page.getHolder(key);
-      expect(holder).toMatchObject({ label: "editor", token, since: expect.any(Date) });
+      expect(holder).toMatchObject({ label: "editor", token, heldSince: expect.any(Date) });
       expect(holder?.remainingMs).toBeGreaterThan(TTL_MS / 4);
       expect(await page.getHolder(otherKey)).toBeUndefined();
     },

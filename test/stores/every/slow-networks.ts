@@ -68,7 +68,9 @@ export function itLocksOverSlowNetworks(
     const timeoutMs = hasConnectTimeout ? CONNECT_TIMEOUT_MS : DEFAULT_CONNECT_TIMEOUT_MS;
 
     const first = await timed(locker.withLock(freshKey(), { waitMs: 0 }, () => undefined));
-    expect(String(first.error)).toMatch(new RegExp(`gave up waiting for the handshake.* of ${timeoutMs} ms`));
+    expect(String(first.error)).toMatch(
+      new RegExp(`gave up waiting for the handshake.* of ${timeoutMs / 1_000}s`),
+    );
     expect(String(first.error)).not.toContain("may still execute");
     expect(first.ms).toBeGreaterThanOrEqual(timeoutMs - 300);
   });

@@ -1,6 +1,6 @@
 /** Shared by the tests of this folder: servers, clients, backends on them, and writes that are delayed. */
 import { MongoClient, type CommandStartedEvent, type MongoClientOptions } from "mongodb";
-import { mongodb, type MongoBackendOptions, type MongoLike } from "../../../src/backends/mongodb.js";
+import { mongodb, type MongodbBackendOptions, type MongodbLike } from "../../../src/backends/mongodb.js";
 import type { Backend } from "../../../src/core/store/backend.js";
 import { placeOn, starting, test as plainTest } from "../../tools/kit.js";
 import { startReplicaSet } from "../../tools/servers/mongodb-replica-set.js";
@@ -70,9 +70,9 @@ export const test = plainTest.extend<MongoKit>({
 });
 
 export function backendOn(
-  client: MongoLike,
+  client: MongodbLike,
   place: { readonly database?: string } = {},
-  options: MongoBackendOptions = {},
+  options: MongodbBackendOptions = {},
 ): Backend {
   const { database } = place;
   return mongodb(client, { ...(database === undefined ? {} : { database }), ...options });

@@ -1,7 +1,7 @@
 /** Failover from a primary that is demoted but goes on running, with open connections. */
 import { raise } from "../../../src/testing/conformance/stage.js";
 import { expect } from "vitest";
-import { mysql, mysqlSchema } from "../../../src/backends/mysql.js";
+import { mysql, mysqlLocksSchema } from "../../../src/backends/mysql.js";
 import type { BackendSession } from "../../../src/core/store/backend.js";
 import { acquire, ALICE, BOB, eventually, expectFault, grant, proposal } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
@@ -72,7 +72,7 @@ export async function describeFailover(product: MysqlServerName): Promise<void> 
         await Promise.all(Array.from({ length: 8 }, (_, n) => grant(opened, `job-${n}`, { ttlMs: 60_000 })));
 
         await oldAdmin.query("SET GLOBAL read_only = 1");
-        await nextAdmin.query(mysqlSchema());
+        await nextAdmin.query(mysqlLocksSchema());
         const [rows] = await oldAdmin.query({ sql: "SELECT * FROM quorum_lock", rowsAsArray: true });
         await nextAdmin.query("INSERT INTO quorum_lock VALUES ?", [rows]);
         name.targetPort = next.port;

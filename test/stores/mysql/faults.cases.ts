@@ -1,5 +1,5 @@
 import { expect } from "vitest";
-import { mysql, mysqlSchema } from "../../../src/backends/mysql.js";
+import { mysql, mysqlLocksSchema } from "../../../src/backends/mysql.js";
 import { openLocker } from "../../../src/config/index.js";
 import {
   acquire,
@@ -91,7 +91,7 @@ export async function describeRefusals(product: MysqlServerName): Promise<void> 
       const reader = session(mysql(pool(as("app", server)), { table: "locks.held" }));
       await expectFault(acquire(reader, "k"), "BACKEND_NO_PERMISSION", /CREATE command denied/);
       await admin.query("REVOKE SELECT ON locks.* FROM app");
-      await admin.query(mysqlSchema({ table: "locks.held" }));
+      await admin.query(mysqlLocksSchema({ table: "locks.held" }));
       await expectFault(acquire(opened, "k"), "BACKEND_NO_PERMISSION", /lacks permissions/);
       await admin.query("GRANT SELECT, INSERT, UPDATE, DELETE ON locks.held TO app");
       const status = await opened.status();

@@ -2,7 +2,7 @@
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect } from "vitest";
-import { postgres, postgresSchema } from "../../../src/backends/postgres.js";
+import { postgres, postgresLocksSchema } from "../../../src/backends/postgres.js";
 import {
   acquire,
   ALICE,
@@ -94,7 +94,7 @@ await describeWithServer("postgres", "what a server refuses", () => {
     expect(missing.effect).toBe("none");
     expect(missing.message).toContain(await remedyOf(opened));
     await client.query("CREATE SCHEMA locks");
-    await client.query(postgresSchema({ table: "locks.held" }));
+    await client.query(postgresLocksSchema({ table: "locks.held" }));
     const forbidden = await expectFault(opened.status(), "BACKEND_NO_PERMISSION", /lacks permissions/);
     expect(forbidden.message).toContain(await remedyOf(opened));
     await client.query(await remedyOf(opened));

@@ -1,8 +1,8 @@
 /** The `search_path` of a client must not change the meaning of a statement. */
 import pg from "pg";
 import { afterAll, beforeAll, expect } from "vitest";
-import { postgres, postgresSchema } from "../../../src/backends/postgres.js";
-import { guardPostgres, postgresMarks, postgresMarksSchema } from "../../../src/guard/postgres.js";
+import { postgres, postgresLocksSchema } from "../../../src/backends/postgres.js";
+import { checkPostgresToken, postgresMarks, postgresMarksSchema } from "../../../src/guard/postgres.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import type { RunningServer } from "../../tools/servers/running-server.js";
 import { startPostgres } from "../../tools/servers/start-sql.js";
@@ -110,7 +110,10 @@ await describeWithServer("pgbouncer", "whatever the search_path", () => {
     const client = await admin(server);
     const clients = pool(server, { max: 30 });
     const connected = await Promise.all(Array.from({ length: 30 }, () => clients.connect()));
-    for (const schema of [postgresSchema({ table: "at_once" }), postgresMarksSchema({ table: "at_once" })]) {
+    for (const schema of [
+      postgresLocksSchema({ table: "at_once" }),
+      postgresMarksSchema({ table: "at_once" }),
+    ]) {
       for (let round = 0; round < 5; round++) {
         await Promise.all(connected.map((each) => each.query(schema)));
         await client.query("DROP TABLE at_once");
@@ -145,7 +148,7 @@ await describeWithServer("pgbouncer", "whatever the search_path", () => {
       await client.query(postgresMarksSchema({ table }));
       for (const token of [34, 35, 33]) {
         await client.query("BEGIN");
-        const outcome = await guardPostgres(client, { key: "k", token }, { table }).catch(
+        const outcome = await checkPostgresToken(client, { key: "k", token }, { table }).catch(
           (error: unknown) => error,
         );
         expect(Reflect.get(Object(outcome), "code")).toBe(token === 33 ? "STALE_TOKEN" : undefined);

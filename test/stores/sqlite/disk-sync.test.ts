@@ -122,5 +122,5 @@ test("a write whose sync hangs times out after a minute", async ({ path, onHost 
   fakeRealTime({ toFake: ["setTimeout", "clearTimeout"] });
   const session = onHost(path, { sync: () => new Promise(() => void vi.advanceTimersByTime(60_000)) });
 
-  await expectFault(writeJob(session, "invoices"), "BACKEND_TIMEOUT", /within 60000 ms/);
+  await expectFault(writeJob(session, "invoices"), "BACKEND_TIMEOUT", /within 1m/);
 });

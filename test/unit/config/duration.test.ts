@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
-import { exactMs, formatMs } from "../../../src/config/duration.js";
+import { exactMs } from "../../../src/config/duration.js";
+import { formatMs } from "../../../src/core/errors/format.js";
 import { readValue } from "../../../src/config/entry.js";
 
 /** As an option of the command line. */

@@ -1,5 +1,5 @@
 /** Warns about wrong wall clocks, using replies that the locker gets anyway. */
-import { formatList } from "../../errors/format.js";
+import { formatList, formatMs } from "../../errors/format.js";
 import { ONE_AT_A_TIME, RESTART_FOR_CLOCK } from "../../errors/remedies.js";
 import { majority } from "../../protocol/quorum.js";
 import type { ClockReading, System } from "../../protocol/time.js";
@@ -70,9 +70,8 @@ export class ClockWatch {
   }
 
   #report(whose: string, aheadMs: number, others: string): void {
-    const seconds = (Math.abs(aheadMs) / 1000).toFixed(1);
     const side = aheadMs > 0 ? "ahead of" : "behind";
-    const message = `the clock of ${whose} is ${seconds} s ${side} ${others}; ${this.#remedyFor(whose)}`;
+    const message = `the clock of ${whose} is ${formatMs(Math.abs(aheadMs))} ${side} ${others}; ${this.#remedyFor(whose)}`;
     this.#reporter.warnOnce({ code: "WRONG_CLOCK", message, backend: whose === HOST ? undefined : whose });
   }
 

@@ -15,6 +15,7 @@ import { elapsedMs, type Instant, type System } from "../../protocol/time.js";
 import { BackendError, messageOf, type BackendErrorCode } from "../../errors/errors.js";
 import { isSilence } from "../../errors/messages.js";
 import { MAY_STILL_EXECUTE } from "../../errors/remedies.js";
+import { formatMs } from "../../errors/format.js";
 import { deploymentOn, type ResolvedOptions } from "../../options/locker.js";
 import { CircuitBreaker, type Refusal } from "./circuit-breaker.js";
 import type { ClockWatch } from "./clock-watch.js";
@@ -348,7 +349,7 @@ export class Endpoint {
     const connection = this.connection();
     const dial = connection?.kind === "dialing" ? connection : undefined;
     const detail = dial ? `while waiting for ${dial.waitingFor}` : MAY_STILL_EXECUTE;
-    const what = `timed out after ${Math.round(afterMs)} ms ${detail}`;
+    const what = `timed out after ${formatMs(afterMs)} ${detail}`;
     const fault = new BackendError("BACKEND_TIMEOUT", {
       backend: this.backend.name,
       detail: what,

@@ -8,6 +8,7 @@
 import { currentContext } from "../../runtime/async-context.js";
 import { formatValue, reportsCompletedWork, TimeoutError } from "../../errors/errors.js";
 import type { ReturnedCallback } from "../../errors/messages.js";
+import { formatMs } from "../../errors/format.js";
 import { PEEK_SIGNAL } from "../../runtime/peek-signal.js";
 import { calendarOf } from "../time/system.js";
 import { createCallbackController } from "../time/interruption.js";
@@ -131,7 +132,7 @@ export class CallbackScope<Held extends CallbackLease> {
     const { system, reporter } = this.#lease.core;
     const calendar = calendarOf(system);
     const timer = calendar.startTimer("watch", timeoutMs, () => {
-      const what = `timed out after ${timeoutMs} ms`;
+      const what = `timed out after ${formatMs(timeoutMs)}`;
       this.#timeout = new TimeoutError({ key, timeoutMs }, { what });
       onTimeout?.(this.#timeout);
       // If the callback hangs and ignores its signal, its call never rejects, and this is the only sign of trouble.

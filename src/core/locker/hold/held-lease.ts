@@ -64,9 +64,9 @@ export class HeldLease implements Lease, Extendable {
   /** The key as the caller knows it. A recipe may replace it; `lockKey` is the key on the backends. */
   key: string;
   readonly token: number;
-  /** The async context of the call that acquired the lease. Its events, logs and abort listeners run there. */
-  readonly asyncContext: AsyncContext = currentContext();
-  readonly reporter: LeaseReporter;
+  // All other fields are private, because loggers and `{ ...lease }` would show them.
+  readonly #asyncContext: AsyncContext = currentContext();
+  readonly #reporter: LeaseReporter;
   readonly #expiry: LeaseExpiry;
   readonly #renewal: LeaseRenewal<HeldLease>;
   readonly #locks: AttemptLocks;
@@ -92,7 +92,7 @@ export class HeldLease implements Lease, Extendable {
     this.token = Number(grant.token);
     this.#expiry = new LeaseExpiry(core, grant);
     this.#renewal = new LeaseRenewal<HeldLease>(this, renewer, core.clockBounds);
-    this.reporter = new LeaseReporter(this, this.#expiry, acquired, options);
+    this.#reporter = new LeaseReporter(this, this.#expiry, acquired, options);
     this.#locks = grant.locks;
     this.#context = context;
     this.#system = core.system;
@@ -103,6 +103,15 @@ export class HeldLease implements Lease, Extendable {
 
   get core(): LockerCore {
     return this.#context.core;
+  }
+
+  /** The async context of the call that acquired the lease. Its events, logs and abort listeners run there. */
+  get asyncContext(): AsyncContext {
+    return this.#asyncContext;
+  }
+
+  get reporter(): LeaseReporter {
+    return this.#reporter;
   }
 
   /** The human-readable name of the holder. */

@@ -8,6 +8,7 @@ import {
   type VoteReport,
 } from "../../errors/errors.js";
 import { causesText } from "../../errors/messages.js";
+import { formatMs } from "../../errors/format.js";
 import { checkTtl } from "../../options/checks.js";
 import { longestExtensionMs } from "../../protocol/owner.js";
 import { validityMs, type ClockBounds } from "../../protocol/validity.js";
@@ -40,10 +41,12 @@ export function tooShortError(
 ): LeaseLostError {
   const mostMs = Math.floor(validityMs(clockBounds.maxValidityMs, clockBounds));
   const limit =
-    forMs > mostMs ? `; maxValidityMs limits every lease to ${mostMs} ms at a time, whatever its TTL` : "";
+    forMs > mostMs
+      ? `; maxValidityMs limits every lease to ${formatMs(mostMs)} at a time, whatever its TTL`
+      : "";
   const what =
-    `lease on ${JSON.stringify(lease.key)} with token ${lease.token} has ${remainingMs} ms of ` +
-    `validity left, but ${forMs} ms are required${limit}`;
+    `lease on ${JSON.stringify(lease.key)} with token ${lease.token} has ${formatMs(remainingMs)} of ` +
+    `validity left, but ${formatMs(forMs)} are required${limit}`;
   return new LeaseLostError(lease, "too-short", { what });
 }
 

@@ -39,7 +39,7 @@ export class Holders {
     // A lock on a minority of the backends has an owner too, but that owner is not a holder.
     const label = state === "held" ? labelOf(owner) : undefined;
     if (label === undefined) return undefined;
-    return { label, since: grantedAt(token, this.#core.system.wallMs()) };
+    return { label, heldSince: grantedAt(token, this.#core.system.wallMs()) };
   }
 }
 

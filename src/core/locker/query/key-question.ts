@@ -20,7 +20,7 @@ import type { Asker, QuestionQueue } from "./question-queue.js";
 import { asCounted, sightingsOf, type Reading } from "./read-keys.js";
 
 /** The result of `locker.getHolder`. */
-export interface LockHolder extends Pick<Holder, "since"> {
+export interface LockHolder extends Pick<Holder, "heldSince"> {
   /** The holder's `label` option. By default, its host name and process id. Undefined if the stored one is unreadable. */
   readonly label: string | undefined;
   /** The holder's fencing token. Undefined unless a quorum confirms it, as after `raiseToken` or in some outages. */
@@ -67,7 +67,7 @@ export class KeyQuestion {
     return {
       label: labelOf(owner),
       token: token === undefined ? undefined : Number(token),
-      since: grantedAt(fence, this.#core.system.wallMs()),
+      heldSince: grantedAt(fence, this.#core.system.wallMs()),
       remainingMs: Math.floor(remainingMs),
     };
   }

@@ -271,7 +271,7 @@ class ProcessRenewalWorker implements RenewalWorker {
 export const processRenewalWorker: RenewalWorker = new ProcessRenewalWorker();
 
 function scriptFile(): string {
-  return process.getBuiltinModule("node:path").join(packageRoot(), "dist", "bin", "renewal-worker.js");
+  return process.getBuiltinModule("node:path").join(packageRoot(), "dist", "lib", "renewal-worker.js");
 }
 
 /** Returns undefined if the client's settings can't be cloned, for instance because they contain a function. */

@@ -1,5 +1,5 @@
 /** Says why the renewal worker can't protect a lease, and what to do about it. */
-import { formatList } from "../../errors/format.js";
+import { formatList, formatMs } from "../../errors/format.js";
 import { unreachable } from "../../protocol/assert.js";
 import type { Reporter } from "../report/reporter.js";
 import { BLOCKED_MS, SLOTS } from "./lease-table.js";
@@ -59,7 +59,7 @@ function textOf(obstacle: Obstacle): { readonly problem: string; readonly remedy
       };
     case "short-ttl":
       return {
-        problem: `cannot take over in time from a lease of only ${obstacle.ttlMs} ms`,
+        problem: `cannot take over in time from a lease of only ${formatMs(obstacle.ttlMs)}`,
         remedy: `Raise ttlMs and maxValidityMs to at least ${MIN_PROTECTED_TTL_MS}`,
       };
     case "no-slot":

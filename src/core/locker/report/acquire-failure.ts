@@ -40,7 +40,7 @@ export async function orAcquireFailure<T>(acquiring: Promise<T>): Promise<T | Ac
 }
 
 export function refusalOf(error: unknown): AcquireFailure | undefined {
-  if (error instanceof LockHeldError) return refusal(error.contended ? "contended" : "held", error);
+  if (error instanceof LockHeldError) return refusal(error.splitVote ? "contended" : "held", error);
   if (error instanceof NoQuorumError) return refusal("no-quorum", error);
   return error instanceof QuarantinedError ? refusal("quarantined", error) : undefined;
 }

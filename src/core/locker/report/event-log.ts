@@ -6,6 +6,7 @@ import {
   type VoteReport,
   needsOperator,
 } from "../../errors/errors.js";
+import { formatWait } from "../../errors/format.js";
 import type { Logger } from "../../options/locker.js";
 import { causesText, messageWithoutBackend } from "../../errors/messages.js";
 import { withRemedy } from "../../errors/remedies.js";
@@ -107,7 +108,7 @@ function subjectOf(event: Reports[keyof Reports]): string {
 export function quarantineText({ remainingMs, cause }: Reports["backendQuarantined"]): string {
   // Each eviction restarts the quarantine, so a countdown would mislead.
   if (cause === "eviction") return "is quarantined: it has evicted keys, which may have been locks";
-  return `is quarantined for ${Math.ceil(remainingMs / 1_000)}s: it may have lost locks in a restart, failover or flush, so it doesn't vote until they have expired`;
+  return `is quarantined for ${formatWait(remainingMs)}: it may have lost locks in a restart, failover or flush, so it doesn't vote until they have expired`;
 }
 
 function loggable(event: object): object {
@@ -116,8 +117,6 @@ function loggable(event: object): object {
     if (name === "message" || name === "outage") continue;
     if (name === "votes") fields[name] = (value as readonly VoteReport[]).map(voteText);
     else if (name === "error") Object.assign(fields, errorFields(value));
-    // Not every log pipeline keeps 16 digits.
-    else if (name === "token") fields[name] = String(value);
     else
       fields[name] =
         typeof value === "number" && !Number.isInteger(value) ? Math.round(value * 1000) / 1000 : value;

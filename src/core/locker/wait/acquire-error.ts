@@ -9,7 +9,7 @@ import {
   type QuorumLockError,
   type VoteReport,
 } from "../../errors/errors.js";
-import { formatList } from "../../errors/format.js";
+import { formatList, formatMs } from "../../errors/format.js";
 import { SKIP_STARTUP_WAIT } from "../../errors/remedies.js";
 import type { LockerCore } from "../core.js";
 import { mismatchAmong } from "../membership/problems.js";
@@ -103,7 +103,7 @@ function hintFor(core: LockerCore, votes: readonly VoteReport[]): string | undef
 /** Otherwise the error would list grants, and not say why they didn't count. */
 function lateGrantHint(tooLateMs: number | undefined): string | undefined {
   if (tooLateMs === undefined) return undefined;
-  return `after ${Math.round(tooLateMs)} ms, the grants were too late to count: the backends are slow, or this process was stalled`;
+  return `after ${formatMs(tooLateMs)}, the grants were too late to count: the backends are slow, or this process was stalled`;
 }
 
 /** Advice for backends that can't vote because they may never have been bootstrapped. */

@@ -6,6 +6,7 @@ import type { Store } from "../../../core/store/store.js";
 import { lockWrite, readOne, writeOne } from "../../../core/store/records.js";
 import type { TestLock } from "../../diagnosis/diagnose.js";
 import { BackendError } from "../../../core/errors/errors.js";
+import { formatMs } from "../../../core/errors/format.js";
 
 export const TEST_LOCK_PREFIX = "quorum-lock-check-";
 
@@ -32,7 +33,7 @@ export async function tryLock(backend: Backend, deployment: Deployment): Promise
 
 async function timeOut(backend: string, signal: AbortSignal): Promise<TestLock> {
   await sleep(LOCK_MS, undefined, { signal });
-  const detail = `a test lock took longer than ${LOCK_MS} ms`;
+  const detail = `a test lock took longer than ${formatMs(LOCK_MS)}`;
   return { error: new BackendError("BACKEND_TIMEOUT", { backend, detail }) };
 }
 

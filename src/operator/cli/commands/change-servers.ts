@@ -8,9 +8,8 @@ import {
 } from "../../../core/admin/server-change-plan.js";
 import type { LongLock, LongLocks } from "../../../core/admin/long-locks.js";
 import { keyText, printable, roughMs } from "../../diagnosis/text.js";
-import { formatList } from "../../../core/errors/format.js";
+import { formatList, formatMs } from "../../../core/errors/format.js";
 import { COMPARE_NAMESPACES } from "../../../core/errors/remedies.js";
-import { formatMs } from "../../../config/duration.js";
 import { usage, type Arguments } from "../arguments.js";
 import { readCommonOptions } from "../common-options.js";
 import { confirm } from "../confirm.js";
@@ -131,8 +130,8 @@ function planText(plan: ServerChangePlan): string {
 
 function longLockLines(longLocks: LongLocks | undefined): readonly string[] {
   if (longLocks === undefined) return [];
-  const { locks, isComplete } = longLocks;
-  const caveat = isComplete ? [] : [UNLISTED];
+  const { locks, complete } = longLocks;
+  const caveat = complete ? [] : [UNLISTED];
   if (locks.length === 0)
     return ["Detached or long locks that are acquired during the change may be freed early.", ...caveat];
 

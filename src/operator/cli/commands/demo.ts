@@ -2,9 +2,9 @@
 import { createRequire } from "node:module";
 import { join, relative } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { formatMs } from "../../../config/duration.js";
 import { LockHeldError, messageOf, type VoteReport } from "../../../core/errors/errors.js";
-import { guardInProcess, memoryMarks } from "../../../guard/in-process.js";
+import { formatMs } from "../../../core/errors/format.js";
+import { memoryGuard } from "../../../guard/memory.js";
 import type { Lease } from "../../../core/locker/lease.js";
 import { createLocker } from "../../../core/api/create-locker.js";
 import type { Locker } from "../../../core/api/locker.js";
@@ -45,7 +45,7 @@ async function setStage({ ttlMs, readMs }: typeof SLOW) {
   const [ada, ben] = [createLocker({ backends, ttlMs }), createLocker({ backends, ttlMs })];
   // The demo describes its outage itself.
   for (const locker of [ada, ben]) locker.on("warning", () => undefined);
-  const marks = memoryMarks();
+  const guard = memoryGuard();
   let stock = "";
   return {
     ttlMs,
@@ -54,7 +54,7 @@ async function setStage({ ttlMs, readMs }: typeof SLOW) {
     ben,
     read: () => stock,
     write(lease: Lease, text: string): void {
-      guardInProcess(marks, lease);
+      guard.check(lease);
       stock = text;
     },
     async say(title: string, ...lines: readonly string[]): Promise<void> {

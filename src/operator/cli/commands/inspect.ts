@@ -1,7 +1,6 @@
 /** `quorum-lock inspect`: shows who holds a lock. */
 import { majority } from "../../../core/protocol/quorum.js";
 import { messageWithoutBackend, BackendError } from "../../../core/errors/errors.js";
-import { formatMs } from "../../../config/duration.js";
 import type { BackendView, KeyReport } from "../../../core/admin/inspect.js";
 import type { HolderReport, LockReport } from "../../../core/admin/inspect-lock.js";
 import type { Locker } from "../../../core/api/locker.js";
@@ -14,6 +13,7 @@ import type { Arguments } from "../arguments.js";
 import { readCommonOptions, readKey } from "../common-options.js";
 import { CommandLineError, EXIT } from "../exit-codes.js";
 import { withRemedy } from "../../../core/errors/remedies.js";
+import { formatMs } from "../../../core/errors/format.js";
 import { withOperatorLocker } from "../open-locker.js";
 import { jobText } from "../output/job-text.js";
 import { painted } from "../output/table.js";

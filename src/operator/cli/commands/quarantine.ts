@@ -6,7 +6,6 @@ import { diagnose, type CheckReport } from "../../diagnosis/diagnose.js";
 import { usage, type Arguments } from "../arguments.js";
 import { readCommonOptions } from "../common-options.js";
 import { confirm } from "../confirm.js";
-import { formatMs } from "../../../config/duration.js";
 import { CommandLineError, EXIT } from "../exit-codes.js";
 import { isDown } from "../../diagnosis/outage.js";
 import { withLocker } from "../open-locker.js";
@@ -14,6 +13,7 @@ import { warnOfOutage } from "../quorum-warning.js";
 import { wrapped } from "../output/layout.js";
 import { print } from "../output/terminal.js";
 import { fullName, nameWithoutKind } from "../../../core/errors/backend-name.js";
+import { formatMs } from "../../../core/errors/format.js";
 
 export async function quarantine(args: Arguments): Promise<number> {
   const config = await readCommonOptions(args);

@@ -11,6 +11,7 @@ import {
   ShutdownError,
   TimeoutError,
 } from "../../../core/errors/errors.js";
+import { formatMs } from "../../../core/errors/format.js";
 import type { HeldLease } from "../../../core/locker/hold/held-lease.js";
 import type { Warning, WarningCode } from "../../../core/locker/report/warning.js";
 import type { Lease } from "../../../core/locker/lease.js";
@@ -21,12 +22,11 @@ import { jobContextOf } from "../../../jobs/create-jobs.js";
 import { isJobName } from "../../../jobs/records/job-store.js";
 import { runOnce } from "../../../jobs/run/run-once.js";
 import { outageWaitMs } from "../../../jobs/run/run-once-options.js";
-import type { NotRun } from "../../../jobs/run/run-outcome.js";
+import type { NotRun } from "../../../jobs/run/run-once-result.js";
 import type { ScheduledRun } from "../../../jobs/run/run-options.js";
 import { attemptManually } from "../../../jobs/run/attempts.js";
 import { JobInterruptedError, LOST_LOCK_REASON, startManualRun } from "../../../jobs/run/run-tracker.js";
 import { joinLeases, type JoinedLease } from "../../../core/recipes/several-keys.js";
-import { formatMs } from "../../../config/duration.js";
 import type { Arguments } from "../arguments.js";
 import { endingTimes, type EndingTimes } from "../run/kill-deadlines.js";
 import { CommandLineError, EXIT, signalExitCode } from "../exit-codes.js";

@@ -2,12 +2,12 @@
  * The CLI's output. It writes to the file descriptors directly, because Node's streams switch a pipe to
  * non-blocking mode, and a command that shares the pipe could then fail with EAGAIN.
  */
-import { formatMs } from "../../../config/duration.js";
 import { writeSync } from "node:fs";
 import { isatty } from "node:tty";
 import styles, { type CSPair } from "ansi-styles";
 import { Help } from "commander";
 import { sentenceWithoutPasswords } from "../../../core/errors/secrets.js";
+import { formatMs } from "../../../core/errors/format.js";
 import { EXIT } from "../exit-codes.js";
 import { printable } from "../../diagnosis/text.js";
 

@@ -1,8 +1,8 @@
 /** When to send SIGTERM and SIGKILL, so that the command is gone before its lease expires. */
+import { formatMs } from "../../../core/errors/format.js";
 import { renewalDelayMs } from "../../../core/protocol/renewal-delay.js";
 import { renewalAllowanceMs } from "../../../core/protocol/deadlines.js";
 import { trustedTtlMs, validityMs, type ClockBounds } from "../../../core/protocol/validity.js";
-import { formatMs } from "../../../config/duration.js";
 import { CommandLineError, EXIT } from "../exit-codes.js";
 import { before, type SharedInstant } from "./shared-clock.js";
 

@@ -10,10 +10,9 @@
  * 4. Finished: all processes are gone, or have survived SIGKILL for too long.
  */
 import { NoQuorumError, formatValue, type LossReason, type VoteReport } from "../../../core/errors/errors.js";
-import { formatList } from "../../../core/errors/format.js";
+import { formatList, formatMs } from "../../../core/errors/format.js";
 import type { Locker } from "../../../core/api/locker.js";
 import type { MultiLease } from "../../../core/recipes/several-keys.js";
-import { formatMs } from "../../../config/duration.js";
 import { endingInstants, type EndingInstants, type EndingTimes } from "./kill-deadlines.js";
 import type { GatedCommand } from "./gate.js";
 import { groupOf, livingGroups, signalAll, signalGroup, terminateAll } from "./process-group.js";

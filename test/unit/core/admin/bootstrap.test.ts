@@ -20,7 +20,7 @@ describe("first contact with a new deployment", () => {
     const warnings = events("warning").filter(({ code }) => code === "VOLATILE_BACKEND");
     expect(warnings).toHaveLength(1);
     expect(warnings[0]?.message).toMatch(
-      /b1 is the only backend.*pauses locking for about 63s.*Make it durable/s,
+      /b1 is the only backend.*pauses locking for about 1m3s.*Make it durable/s,
     );
   });
 
@@ -29,7 +29,7 @@ describe("first contact with a new deployment", () => {
     const { locker, events } = stage.client({ restartGuard: "strict", waitMs: 100 });
     const error = (await stage.error(locker.acquire("key"))) as QuarantinedError;
     expect(error.code).toBe("QUARANTINED");
-    expect(error.message).toMatch(/wait 6\ds for locking to start/);
+    expect(error.message).toMatch(/wait 1m\ds for locking to start/);
     expect(error.retryAfterMs).toBeGreaterThan(60_000);
     expect(error.votes.slice(0, 2).map(({ vote }) => vote)).toEqual(["quarantined", "quarantined"]);
     expect(events("backendQuarantined").map(({ backend }) => backend)).toEqual(["b1", "b2", "b3"]);

@@ -6,7 +6,7 @@ import {
   StaleTokenError,
   type BackendError,
 } from "../../../../src/index.js";
-import { memoryMarks, guardInProcess } from "../../../../src/guard/in-process.js";
+import { memoryGuard } from "../../../../src/guard/memory.js";
 import { createStage, startedClient, startedStage } from "../locker/stage.js";
 import { alteredAdmin, failWith } from "./altered-admin.js";
 
@@ -30,15 +30,15 @@ describe("forceRelease", () => {
   test("is detected by the holder at its next extension, and the guard rejects its writes", async () => {
     const { stage, locker, events } = await startedStage();
     const operator = await startedClient(stage);
-    const marks = memoryMarks();
+    const guard = memoryGuard();
     const lease = await stage.wait(locker.acquire("key"));
-    guardInProcess(marks, lease);
+    guard.check(lease);
     await stage.wait(operator.locker.admin.forceRelease("key"));
     const next = await stage.wait(operator.locker.acquire("key"));
-    guardInProcess(marks, next);
+    guard.check(next);
     // It does not know yet, and only the guard stops it.
     lease.assertHeld();
-    expect(() => guardInProcess(marks, lease)).toThrow(StaleTokenError);
+    expect(() => guard.check(lease)).toThrow(StaleTokenError);
     const error = (await stage.error(lease.extend())) as LeaseLostError;
     expect(error).toBeInstanceOf(LeaseLostError);
     expect(error.reason).toBe("revoked");

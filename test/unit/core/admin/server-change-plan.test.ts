@@ -65,7 +65,7 @@ test("lists the locks that a change may free, and makes the change only once tha
   ]);
   expect(await stage.wait(admin.planServerChange())).toMatchObject({
     current: { servers: ["b1"] },
-    longLocks: { locks: [{ key: "order:42" }, { key: "long" }], isComplete: true },
+    longLocks: { locks: [{ key: "order:42" }, { key: "long" }], complete: true },
   });
   expect((await stage.wait(admin.changeServers({ mayFreeLongLocks: true }))).servers).toHaveLength(3);
 });
@@ -86,5 +86,5 @@ test("doesn't take a listed key for a long lock if no server has its lock any mo
   for (const backend of stage.memoryBackends.slice(1)) backend.restart("lost");
   const admin = alteredAdmin(stage, () => ({ list: async () => ({ keys: ["gone"], next: undefined }) }));
   const { longLocks } = await stage.wait(admin.planServerChange({ without: ["b3"] }));
-  expect(longLocks).toEqual({ locks: [], isComplete: false });
+  expect(longLocks).toEqual({ locks: [], complete: false });
 });

@@ -12,7 +12,7 @@ import { startedClient, startedStage } from "../locker/stage.js";
 
 type Held = Pick<Lease, "signal" | "remainingMs">;
 type Job = (lease: Held) => unknown;
-type Limit = { readonly timeoutMs?: number };
+type Limit = { readonly timeoutMs?: number; readonly callbackTimeoutMs?: number };
 /** Runs the job once, and settles when its lock has been released. */
 type Call = () => Promise<unknown>;
 /** The preparation is separate from the call, because loading croner and NestJS takes real time. */
@@ -233,14 +233,16 @@ describe.each(Object.entries({ ...LOCKS, ...RUNS, ...LEADER }))("a function unde
   });
 });
 
-describe.each(Object.entries({ ...LOCKS, ...RUNS }))("a finite job under %s", (_, kind) => {
+describe.each(Object.entries({ ...LOCKS, ...RUNS }))("a finite job under %s", (name, kind) => {
+  const option = name in LOCKS ? "callbackTimeoutMs" : "timeoutMs";
+
   test("that succeeds is never aborted or reported, even after its timeout has passed", async () => {
     const { locker, wait, time, warnings } = await setUp();
     const failures: unknown[] = [];
     createJobs(locker).on("jobFailed", (event) => failures.push(event));
     let signal: AbortSignal | undefined;
     const strict = new Proxy({}, { get: () => expect.fail("unknown property") });
-    const call = await kind(locker, { timeoutMs: 5_000 }, (lease) => {
+    const call = await kind(locker, { [option]: 5_000 }, (lease) => {
       ({ signal } = lease);
       return [null, 1, strict];
     });
@@ -254,7 +256,7 @@ describe.each(Object.entries({ ...LOCKS, ...RUNS }))("a finite job under %s", (_
     const cause = new Error("aborted");
     const job: Job = ({ signal }) =>
       new Promise((_resolve, reject) => signal.addEventListener("abort", () => reject(cause)));
-    const failure = await error((await kind(locker, { timeoutMs: 5_000 }, job))());
+    const failure = await error((await kind(locker, { [option]: 5_000 }, job))());
     expect(failure).toMatchObject({ code: "TIMEOUT", key: "k", timeoutMs: 5_000, returned: false, cause });
     expect(await lockedKeys()).toEqual([]);
   });
@@ -262,7 +264,7 @@ describe.each(Object.entries({ ...LOCKS, ...RUNS }))("a finite job under %s", (_
   test("that ignores its timeout keeps the lock, causes a warning, and has its result in the error", async () => {
     const { locker, error, time, warnings } = await setUp();
     let held: Held | undefined;
-    const call = await kind(locker, { timeoutMs: 5_000 }, async (lease) => {
+    const call = await kind(locker, { [option]: 5_000 }, async (lease) => {
       held = lease;
       await time.sleep(30_000);
       return "late";
@@ -277,7 +279,7 @@ describe.each(Object.entries({ ...LOCKS, ...RUNS }))("a finite job under %s", (_
 
   test("that times out and also loses its lock is told of both", async () => {
     const { locker, links, error, time } = await setUp();
-    const call = await kind(locker, { timeoutMs: 5_000 }, () => {
+    const call = await kind(locker, { [option]: 5_000 }, () => {
       for (const link of links) link.kill();
       return time.sleep(2 * MINUTE_MS);
     });
@@ -295,8 +297,14 @@ describe.each(Object.entries({ ...LOCKS, ...RUNS }))("a finite job under %s", (_
 
   test("needs a positive timeout", async () => {
     const { locker } = await setUp();
-    const run = async (): Promise<unknown> => (await kind(locker, { timeoutMs: 0 }, () => undefined))();
-    await expect(run()).rejects.toMatchObject({ code: "INVALID_OPTION", option: "timeoutMs" });
+    const run = async (): Promise<unknown> => (await kind(locker, { [option]: 0 }, () => undefined))();
+    await expect(run()).rejects.toMatchObject({ code: "INVALID_OPTION", option });
+  });
+
+  test.runIf(name in LOCKS)("is told of both limits if it has a timeoutMs", async () => {
+    const { locker, error } = await setUp();
+    const { message } = await error((await kind(locker, { timeoutMs: 5_000 }, () => undefined))());
+    expect(message).toMatch(/unknown option "timeoutMs"; use waitMs .* or callbackTimeoutMs/);
   });
 
   test("is never skipped in silence during an outage", async () => {
@@ -420,6 +428,17 @@ test.each([["k"], ["j", "k"]])("tryWithLock of %j is truthy exactly if the job r
   await wait((await startedClient(stage)).locker.acquire("k"));
   expect(await wait(locker.tryWithLock(keys, () => expect.fail("it ran")))).toBeUndefined();
   expect((await error(locker.tryWithLock("free", () => locker.acquire(keys)))).code).toBe("LOCK_HELD");
+});
+
+test("a logger that copies a lease's fields only gets its keys and tokens", async () => {
+  const { locker, wait } = await setUp();
+  expect(await wait(locker.withLock("k", Object.keys))).toEqual(["key", "token"]);
+  expect(await wait(locker.withLock(["j", "k"], Object.keys))).toEqual(["keys", "tokens"]);
+  expect(await wait(locker.semaphore("k", { permits: 1 }).withPermit(Object.keys))).toEqual([
+    "key",
+    "token",
+    "permit",
+  ]);
 });
 
 test("a job's lease can be printed, serialized and destructured", async () => {

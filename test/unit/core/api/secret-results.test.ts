@@ -19,7 +19,7 @@ test.for<[string, (locker: Locker) => Promise<unknown>, object]>([
   ],
   [
     "a timeout",
-    (locker) => locker.withLock("k", { timeoutMs: 1 }, returnLate),
+    (locker) => locker.withLock("k", { callbackTimeoutMs: 1 }, returnLate),
     { code: "TIMEOUT", result: SECRET },
   ],
   [

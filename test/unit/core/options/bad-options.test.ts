@@ -57,6 +57,13 @@ describe("createLocker rejects, naming the option, the rule and the value,", () 
     );
   });
 
+  test.for([["redis://a"], [["redis://a"]], [[{ url: "redis://a" }]]])(
+    "the URL in %j, for openLocker",
+    ([backends]) => {
+      expect(thrownBy(() => createLocker({ backends } as never)).message).toContain("use openLocker");
+    },
+  );
+
   test.each(["ttlms", "retries", "attempts"])("the unknown option %s", (option) => {
     const error = thrownBy(() => createLocker({ backends: three(), [option]: 5_000 }));
     expect(error).toMatchObject({ code: "INVALID_OPTION", option });

@@ -39,6 +39,13 @@ function aborted(signal: AbortSignal): Promise<void> {
 }
 
 describe("a leader", () => {
+  test("needs no options", async () => {
+    const { stage, locker } = await startedStage();
+    const keys: string[] = [];
+    await stage.wait(locker.runAsLeader("scheduler", (lease) => (keys.push(lease.key), lease.release())));
+    expect(keys).toEqual(["scheduler"]);
+  });
+
   test("sees an abort that came just as it won", async () => {
     const { stage, locker } = await startedStage();
     const stop = new AbortController();

@@ -140,7 +140,7 @@ describe("a long lock", () => {
   test("explains why assertHeld can't promise its whole TTL", async () => {
     const { stage, locker } = await started();
     const lease = await stage.wait(locker.acquire("k", { ttlMs: TTL_MS }));
-    expect(() => lease.assertHeld(60_000)).toThrow(/maxValidityMs limits every lease to 29\d\d\d ms/);
+    expect(() => lease.assertHeld(60_000)).toThrow(/maxValidityMs limits every lease to 29\.\ds/);
   });
 });
 

@@ -298,7 +298,7 @@ test("a reader whose signal has aborted doesn't wait behind another reader", asy
 test("options that follow the job are rejected, and not ignored", async () => {
   const [{ lock }] = await two(createStage());
   const reading = lock.withRead((() => undefined) as never, { waitMs: 0 } as never);
-  await expect(reading).rejects.toThrow("(callback) or (options, callback)");
+  await expect(reading).rejects.toThrow("with its options before its callback");
 });
 
 test("a writer that has failed holds neither a slot nor the gate", async () => {

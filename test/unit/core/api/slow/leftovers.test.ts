@@ -12,7 +12,7 @@ type Job = (lease: Pick<Lease, "signal">) => unknown;
 interface Options {
   readonly signal: AbortSignal;
   readonly waitMs: number;
-  readonly timeoutMs: number;
+  readonly callbackTimeoutMs: number;
 }
 
 interface Call {
@@ -51,11 +51,11 @@ const blockPermits: Call["block"] = (locker, key, job) =>
 const CALLS: Readonly<Record<string, Call>> = {
   acquire: {
     run: (locker, key, options, job) => using(locker.acquire(key, manual(options)), job),
-    lacks: ["timeoutMs"],
+    lacks: ["callbackTimeoutMs"],
   },
   tryAcquire: {
     run: (locker, key, { signal }, job) => using(locker.tryAcquire(key, { signal }), job),
-    lacks: ["timeoutMs", "waitMs"],
+    lacks: ["callbackTimeoutMs", "waitMs"],
   },
   "acquire and extend": {
     async run(locker, key, options, job) {
@@ -65,17 +65,17 @@ const CALLS: Readonly<Record<string, Call>> = {
         job,
       );
     },
-    lacks: ["timeoutMs"],
+    lacks: ["callbackTimeoutMs"],
   },
   "acquire with a long TTL": {
     run: (locker, key, options, job) =>
       using(locker.acquire(key, { ...manual(options), ttlMs: 90_000 }), job),
-    lacks: ["timeoutMs"],
+    lacks: ["callbackTimeoutMs"],
   },
   "acquire of several keys": {
     run: (locker, key, options, job) =>
       using(locker.acquire([`a ${key}`, key, `z ${key}`], manual(options)), job),
-    lacks: ["timeoutMs"],
+    lacks: ["callbackTimeoutMs"],
   },
   withLock: { run: (locker, key, options, job) => locker.withLock(key, options, job) },
   "withLock of several keys": {
@@ -90,7 +90,7 @@ const CALLS: Readonly<Record<string, Call>> = {
   "a semaphore's acquire": {
     run: (locker, key, options, job) => using(locker.semaphore(key, PERMITS).acquire(manual(options)), job),
     block: blockPermits,
-    lacks: ["timeoutMs"],
+    lacks: ["callbackTimeoutMs"],
   },
   withPermit: {
     run: (locker, key, options, job) => locker.semaphore(key, PERMITS).withPermit(options, job),
@@ -111,14 +111,14 @@ const CALLS: Readonly<Record<string, Call>> = {
   },
   runAsLeader: {
     run: (locker, key, { signal }, job) => locker.runAsLeader(key, { signal }, job),
-    lacks: ["timeoutMs", "waitMs"],
+    lacks: ["callbackTimeoutMs", "waitMs"],
   },
   runOnce: {
-    run: (locker, key, options, job) =>
-      createJobs(locker).runOnce(key, { ...options, everyMs: LONG_MS }, job),
+    run: (locker, key, { callbackTimeoutMs: timeoutMs, ...options }, job) =>
+      createJobs(locker).runOnce(key, { ...options, timeoutMs, everyMs: LONG_MS }, job),
   },
   "schedule, trigger and stop": {
-    async run(locker, key, { timeoutMs }, job) {
+    async run(locker, key, { callbackTimeoutMs: timeoutMs }, job) {
       const scheduled = await createJobs(locker).schedule(key, { cron: NEVER_DUE, timeoutMs }, job);
       // A new job stores its schedule in the background, after a random delay. `stop` doesn't wait for that write.
       while ((await createJobs(locker).get(key))?.cron === undefined);
@@ -177,9 +177,9 @@ const ENDINGS: Readonly<Record<string, Ending>> = {
   "succeeds after renewals": { job: (_, { time }) => time.sleep(2_500), startsJob: true },
   "has a job that throws": { job: () => Promise.reject(new Error("failed")), startsJob: true },
   "has a job that times out": {
-    options: { timeoutMs: 200 },
+    options: { callbackTimeoutMs: 200 },
     job: untilAborted,
-    needs: "timeoutMs",
+    needs: "callbackTimeoutMs",
     startsJob: true,
   },
   "loses its lock": {
@@ -309,7 +309,7 @@ test.each(Object.entries(SHARED_LEASES))(
   "%s leaves nothing on a lease that it has shared",
   async (_, share) => {
     const world = await setUp();
-    const options = { signal: new AbortController().signal, timeoutMs: LONG_MS };
+    const options = { signal: new AbortController().signal, callbackTimeoutMs: LONG_MS };
     const states: unknown[] = [];
     const outer = share(world.locker, {}, async () => {
       for (let i = 0; i < 3; i++) {
@@ -340,7 +340,12 @@ async function play(world: World, key: string, call: Call, ending: Ending): Prom
   if (ending.hasOutage === true && !ending.startsJob) for (const link of links) link.kill();
 
   let starts = 0;
-  const options = { signal: controller.signal, waitMs: LONG_MS, timeoutMs: LONG_MS, ...ending.options };
+  const options = {
+    signal: controller.signal,
+    waitMs: LONG_MS,
+    callbackTimeoutMs: LONG_MS,
+    ...ending.options,
+  };
   const job: Job = async (lease) => {
     // The third grant comes just after the quorum's. If the release came first, it would be repeated.
     await time.sleep(1);

@@ -16,13 +16,9 @@ async function warningsOf(stage: Stage, host: Client): Promise<readonly string[]
 
 test.each<[string, readonly number[], readonly string[]]>([
   ["all are right", [0, 500, -500], []],
-  [
-    "one server is wrong",
-    [0, 2 * HOUR, 0],
-    ["the clock of b2 is 7200.0 s ahead of this host and most backends"],
-  ],
-  ["most servers disagree", [2 * HOUR, 0, HOUR], ["the clock of this host is 3600.0 s behind most backends"]],
-  ["the only server disagrees", [-HOUR], ["the clock of this host is 3600.0 s ahead of b1"]],
+  ["one server is wrong", [0, 2 * HOUR, 0], ["the clock of b2 is 2h ahead of this host and most backends"]],
+  ["most servers disagree", [2 * HOUR, 0, HOUR], ["the clock of this host is 1h behind most backends"]],
+  ["the only server disagrees", [-HOUR], ["the clock of this host is 1h ahead of b1"]],
 ])("%s", async (_what, aheadMs, texts) => {
   const stage = createStage({ n: aheadMs.length });
   stage.aheadMs.splice(0, aheadMs.length, ...aheadMs);
@@ -36,7 +32,7 @@ test("a clock that is set while the locker runs", async () => {
   expect(await warningsOf(stage, host)).toEqual([]);
   stage.aheadMs[2] = -2 * HOUR;
   expect(await warningsOf(stage, host)).toEqual([
-    `the clock of b3 is 7200.0 s behind this host and most backends${ADVICE}`,
+    `the clock of b3 is 2h behind this host and most backends${ADVICE}`,
   ]);
 });
 

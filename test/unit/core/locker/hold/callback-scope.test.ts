@@ -1,11 +1,11 @@
-/** What a call reports when its callback outlasts `timeoutMs` and then throws. */
+/** What a call reports when its callback outlasts `callbackTimeoutMs` and then throws. */
 import { describe, expect, test } from "vitest";
 import { OutcomeUnknownError, RolledBackError } from "../../../../../src/core/errors/errors.js";
 import type { Locker } from "../../../../../src/index.js";
 import { createJobs } from "../../../../../src/jobs/index.js";
 import { startedStage } from "../stage.js";
 
-const LIMIT = { timeoutMs: 100 };
+const LIMIT = { callbackTimeoutMs: 100 };
 
 const CALLS: Readonly<
   Record<string, (locker: Locker, callback: () => Promise<unknown>) => Promise<unknown>>
@@ -15,7 +15,7 @@ const CALLS: Readonly<
   "several keys": (locker, callback) => locker.withLock(["a", "b"], LIMIT, callback),
   "a semaphore": (locker, callback) => locker.semaphore("outer", { permits: 2 }).withPermit(LIMIT, callback),
   "a job": (locker, callback) =>
-    createJobs(locker).runOnce("outer", { ...LIMIT, everyMs: 3_600_000 }, callback),
+    createJobs(locker).runOnce("outer", { timeoutMs: LIMIT.callbackTimeoutMs, everyMs: 3_600_000 }, callback),
 };
 
 describe.each(Object.entries(CALLS))("the timeout of %s", (_, call) => {

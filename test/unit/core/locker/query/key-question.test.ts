@@ -34,7 +34,7 @@ test("names the holder, its token, its start and the time that remains", async (
   const holder = await stage.wait(page.locker.getHolder("k"));
   expect(holder).toMatchObject({ label: "editor", token: lease.token });
   expect(holder?.remainingMs).toBeCloseTo(6_000, -2);
-  expect(page.process.wallMs() - Number(holder?.since)).toBeCloseTo(4_000, -2);
+  expect(page.process.wallMs() - Number(holder?.heldSince)).toBeCloseTo(4_000, -2);
 
   await stage.wait(lease.release());
   expect(await stage.wait(page.locker.isLocked("k"))).toBe(false);
@@ -76,7 +76,7 @@ describe.each(["kill", "hang"] as const)("after %s", (fault) => {
     expect(await stage.lasting(answers)).toBeLessThan(PROMPT_MS);
     expect(await answers).toMatchObject([
       true,
-      { label: "editor", token: undefined, since: expect.any(Date) },
+      { label: "editor", token: undefined, heldSince: expect.any(Date) },
       false,
     ]);
   });

@@ -45,7 +45,7 @@ test("a holder is told why each backend has stopped voting", async () => {
   await stage.time.advance(1_000);
   expect(events("warning").map(({ message }) => message)).toEqual([
     expect.stringMatching(/^b1 is not voting: connection refused; check that/),
-    expect.stringMatching(/^b2 is quarantined for \d+s/),
+    expect.stringMatching(/^b2 is quarantined for 1m\ds/),
     expect.stringMatching(/^locking has stopped: no quorum: b1: connection refused; b2 quarantined/),
   ]);
 });

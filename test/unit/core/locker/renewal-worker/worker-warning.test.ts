@@ -67,7 +67,7 @@ test.each<readonly [string, () => LockerOptions, RegExp]>([
     () => ({ backends: [remote("a", { package: "./gone.js" })] }),
     /cannot run .*gone/,
   ],
-  ["a short TTL", () => ({ backends: [remote("a", {})], ttlMs: 1_500 }), /only 1500 ms/],
+  ["a short TTL", () => ({ backends: [remote("a", {})], ttlMs: 1_500 }), /only 1\.5s/],
 ])("warns once, before the first request, about %s", async (_, options, text) => {
   const { locker, warnings } = watched(options());
   const running = locker.withLock("first", () => undefined);

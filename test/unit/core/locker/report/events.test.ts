@@ -155,7 +155,7 @@ describe("the logger", () => {
     const about = {
       label: "web-1",
       ownerHash: expect.any(String) as string,
-      token: expect.any(String) as string,
+      token: expect.any(Number) as number,
     };
     expect(logged.filter(({ fields }) => fields["event"] !== "atRisk")).toEqual([
       {
@@ -257,7 +257,7 @@ describe("the logger", () => {
 
     expect(story()).toEqual([
       expect.stringMatching(/^backend b1 failed: connection refused; check that the server is running/),
-      ...(losesData ? [expect.stringMatching(/^backend b1 is quarantined for \d+s: .*restart/)] : []),
+      ...(losesData ? [expect.stringMatching(/^backend b1 is quarantined for [\dms]+: .*restart/)] : []),
       "backend b1 is voting again",
     ]);
   });
@@ -301,7 +301,7 @@ describe("the logger", () => {
     const text = lines.map((line) => JSON.stringify(line)).join("\n");
     for (const owner of owners) expect(text).not.toContain(secretOf(owner));
     expect(text).toContain(lease.toJSON().ownerHash);
-    expect(text).toContain(`"token":"${lease.token}"`);
+    expect(text).toContain(`"token":${lease.token}`);
     const nested = lines
       .flatMap(({ fields }) => Object.values(fields))
       .filter((value) => typeof value === "object");

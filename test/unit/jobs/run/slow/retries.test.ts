@@ -1,7 +1,7 @@
 /** What counts as a success, and when and where a run that didn't succeed is tried again. */
 import { describe, expect, test } from "vitest";
 import { StaleTokenError } from "../../../../../src/core/errors/errors.js";
-import { guardInProcess, memoryMarks } from "../../../../../src/guard/in-process.js";
+import { memoryGuard } from "../../../../../src/guard/memory.js";
 import type { JobReport } from "../../../../../src/jobs/records/job-report.js";
 import { MAX_RUNS } from "../../../../../src/jobs/rules/job-record.js";
 import type { RunOptions } from "../../../../../src/jobs/run/run-options.js";
@@ -129,13 +129,12 @@ describe.each(Object.entries(WAYS))("the retries of %s", (_, way) => {
     const { time, attempts } = await failing({ retries: 2 });
     await time.advance(2 * MINUTE);
 
-    const marks = memoryMarks();
+    const guard = memoryGuard();
     const leases = attempts.map(({ token }) => ({ key: "job", token }));
     expect(leases).toHaveLength(3);
     for (const [i, lease] of leases.entries()) {
-      guardInProcess(marks, lease);
-      for (const earlier of leases.slice(0, i))
-        expect(() => guardInProcess(marks, earlier)).toThrow(StaleTokenError);
+      guard.check(lease);
+      for (const earlier of leases.slice(0, i)) expect(() => guard.check(earlier)).toThrow(StaleTokenError);
     }
   });
 

@@ -43,7 +43,7 @@ describe("timeoutMs", () => {
     expect(await report()).toMatchObject({
       state: "timed-out",
       problems: ["failed"],
-      lastRun: { reason: "timed out after 20000 ms" },
+      lastRun: { reason: "timed out after 20s" },
     });
   });
 

@@ -7,7 +7,7 @@ import type {
 import type { SkipReason } from "../records/job-events.js";
 
 /** The outcome of `runOnce`. */
-export type RunOutcome<T> =
+export type RunOnceResult<T> =
   | { readonly ran: true; readonly result: T }
   | {
       readonly ran: false;
@@ -38,4 +38,4 @@ export type RunOutcome<T> =
     };
 
 /** @internal */
-export type NotRun = Extract<RunOutcome<never>, { readonly ran: false }>;
+export type NotRun = Extract<RunOnceResult<never>, { readonly ran: false }>;
