@@ -7,7 +7,7 @@
  */
 import pg from "pg";
 import { openLocker } from "quorum-lock/config";
-import { guardPostgresTransaction } from "quorum-lock/guard/postgres";
+import { postgresGuard } from "quorum-lock/guard/postgres";
 import { createJobs } from "quorum-lock/jobs";
 
 const pool = new pg.Pool({
@@ -16,6 +16,8 @@ const pool = new pg.Pool({
   query_timeout: 30_000,
 });
 pool.on("error", console.error); // or an idle connection that breaks would crash the process
+const db = postgresGuard(pool);
+await db.createTable();
 
 const schedule = {
   cron: "0 3 1 * *", // on the first of each month, at 03:00; to bill more often, change periodOf too
@@ -99,21 +101,26 @@ async function findUnbilled(period) {
 }
 
 async function bill(lease, { id, cents }, period) {
+  // With the whole lease, a shutdown would roll back the invoice of a charge that has been made. With only these two,
+  // the guard just checks that no later attempt has written.
+  const holder = { key: lease.key, token: lease.token };
+
   // Note the first attempt before the charge. A retry then sends the same amount, and knows how old its key is.
-  const [first] = await guarded(
-    lease,
+  const { rows } = await db.query(
+    holder,
     `INSERT INTO charge_attempts AS a (customer, period, cents) VALUES ($1, $2, $3)
      ON CONFLICT (customer, period) DO UPDATE SET cents = a.cents
      RETURNING a.cents, a.at < now() - interval '23 hours' AS is_too_old`,
     [id, period, cents],
   );
+  const [first] = rows;
   if (first.is_too_old)
     throw new Error("its idempotency key may have expired, so look up the charge by hand");
 
   lease.assertHeld(); // the guard protects the database, but can't stop a request to the provider
   const chargeId = await charge(id, first.cents, period);
-  await guarded(
-    lease,
+  await db.query(
+    holder,
     "INSERT INTO invoices (customer, period, cents, charge) VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING",
     [id, period, first.cents, chargeId],
   );
@@ -134,11 +141,4 @@ async function charge(id, cents, period) {
   if (response.status === 402) return null;
   if (!response.ok) throw new Error(`the payment provider answered ${response.status}`);
   return JSON.parse(body).id;
-}
-
-/** Throws STALE_TOKEN, and changes nothing, if a later attempt has written. */
-async function guarded({ key, token }, sql, values) {
-  // With the whole lease, a shutdown would roll back the invoice of a charge that has been made.
-  const { rows } = await guardPostgresTransaction(pool, { key, token }, (tx) => tx.query(sql, values));
-  return rows;
 }

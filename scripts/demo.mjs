@@ -22,7 +22,7 @@ try {
     "\nStarting Redis, etcd and memcached as the quorum, and PostgreSQL as the protected database.",
   );
   await withStage({ balance: OPENING_BALANCE, signal: interrupt.signal }, play);
-  console.log("\nAll servers have stopped. The worker is examples/payment-worker.mjs.");
+  console.log("\nAll servers have stopped. The worker is scripts/demo/payment-worker.mjs.");
 } catch (error) {
   const { aborted, reason } = interrupt.signal;
   console.error(aborted ? "\nStopped. Nothing is left running." : `\nThe demo failed: ${error.message}`);

@@ -15,7 +15,7 @@ import { prepareServers } from "../servers.mjs";
 import { lineOf } from "./narration.mjs";
 
 const SERVERS = ["redis-7", "etcd-3.5", "memcached-1.6.38", "postgres"];
-const WORKER = fileURLToPath(new URL("../../examples/payment-worker.mjs", import.meta.url));
+const WORKER = fileURLToPath(new URL("payment-worker.mjs", import.meta.url));
 const ACCOUNT = "alice";
 /** Shorter than the default, so that nobody has to watch a frozen worker for long. */
 const TTL = "5s";

@@ -1,40 +1,41 @@
-/** A bad day for examples/payment-service.mjs. Each phase has its own servers and replicas, so `-t` can run it alone. */
+/** A bad day for examples/sync-service.mjs. Each phase has its own servers and replicas, so `-t` can run it alone. */
 import { execFile } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import mysql from "mysql2/promise";
 import { expect, onTestFinished, test } from "vitest";
+import { SYNCED } from "../../docs/examples/replica.js";
 import { QUORUM } from "../../docs/package/first-pages.js";
 import { root } from "../../docs/package/installed.js";
 import { figure } from "../../tools/kit.js";
 import { describeWithAllServers } from "../../tools/servers/needs.js";
 import { startServer, type RunningServer } from "../../tools/servers/start-server.js";
 import { startThrottle } from "../../tools/servers/throttle.mjs";
-import { MINUTE_MS, PAID, startService, variablesOf, type Service } from "./service.js";
+import { MINUTE_MS, startService, variablesOf, type Service } from "./service.js";
 import { startAsDocumented } from "./start-as-documented.js";
 
 const UNAVAILABLE = "503 try-again";
 /** About two seconds of work for the slow servers. Hundreds would test the processors of this machine instead. */
 const BURST = 60;
-const SCHEDULED = 100;
+const LOST_WEBHOOKS = 500;
 const OVERLOAD = { factor: 4, lastsMs: 40_000, minGoodput: 0.4, recoveryMs: 10_000 };
 
 await describeWithAllServers([...QUORUM, "postgres", "mariadb", "prometheus"], "the example service", () => {
   test("stays ready during a burst", async () => {
     // Far slower servers would need too long for the first attempts of a burst, which no limit holds back.
-    const service = await startOnSlowServers({ msPerKey: 5 });
+    const service = await startOnSlowServers({ msPerKey: 10 });
     service.startProbes();
 
-    const responses = await Promise.all(Array.from({ length: BURST }, () => service.transfer()));
-    expect(responses).toContain(PAID);
-    expect(responses.filter((response) => response !== PAID && response !== UNAVAILABLE)).toEqual([]);
+    const responses = await Promise.all(Array.from({ length: BURST }, () => service.webhook()));
+    expect(responses).toContain(SYNCED);
+    expect(responses.filter((response) => response !== SYNCED && response !== UNAVAILABLE)).toEqual([]);
 
     await service.expectRecovery();
     expect(service.failedProbes).toEqual([]);
   });
 
-  test("keeps paying, and stays ready, during a lasting overload", async () => {
-    const service = await startOnSlowServers({ msPerKey: 15 });
+  test("keeps syncing, and stays ready, during a lasting overload", async () => {
+    const service = await startOnSlowServers({ msPerKey: 30 });
     service.startProbes();
     await measureCapacity(service); // new replicas are slow at first
     const capacity = await measureCapacity(service);
@@ -42,14 +43,15 @@ await describeWithAllServers([...QUORUM, "postgres", "mariadb", "prometheus"], "
     const responses = await service.trafficDuring(sleep(OVERLOAD.lastsMs), OVERLOAD.factor * capacity);
     // The first requests find the queues empty, and the last ones have no successors to compete with.
     const middle = responses.slice(responses.length / 4, -responses.length / 4);
-    const goodput = (OVERLOAD.factor * middle.filter((response) => response === PAID).length) / middle.length;
+    const goodput =
+      (OVERLOAD.factor * middle.filter((response) => response === SYNCED).length) / middle.length;
     figure(
       "goodput in an overload",
-      `${Math.round(100 * goodput)}% of ${Math.round(capacity)} transfers a second`,
+      `${Math.round(100 * goodput)}% of ${Math.round(capacity)} webhooks a second`,
     );
     expect.soft(goodput).toBeGreaterThan(OVERLOAD.minGoodput);
     expect(responses).toContain(UNAVAILABLE);
-    // A check that waited behind the transfers would often take its whole five seconds.
+    // A check that waited behind the webhooks would often take its whole five seconds.
     const lateProbes = service.probesMs.filter((ms) => ms >= 5_000);
     expect(lateProbes.length).toBeLessThan(service.probesMs.length / 10);
 
@@ -69,7 +71,7 @@ await describeWithAllServers([...QUORUM, "postgres", "mariadb", "prometheus"], "
       Promise.all(service.replicas.map((replica) => replica.isReady()));
 
     await redis.kill();
-    await service.expectAllPaidDuring(untilFired("LockServerDown"));
+    await service.expectAllSyncedDuring(untilFired("LockServerDown"));
     expect(await service.alerts.fired()).toEqual(["LockServerDown"]);
     expect(service.failedProbes).toEqual([]);
 
@@ -86,7 +88,7 @@ await describeWithAllServers([...QUORUM, "postgres", "mariadb", "prometheus"], "
   });
 
   // A read-only MariaDB even refuses an attempt on a held key, so the standbys notice. There are no
-  // customers or probes either, because any lock that a standby is granted would clear its alert.
+  // webhooks or probes either, because any lock that a standby is granted would clear its alert.
   test("has no alert left after a read-only moment", async () => {
     const database = await startMariadb();
     // A standby takes several real seconds to notice the recovery, which must be less than a minute of the rules.
@@ -109,9 +111,9 @@ await describeWithAllServers([...QUORUM, "postgres", "mariadb", "prometheus"], "
     service.startProbes();
 
     // The first leader is stopped in the middle of these.
-    await service.ledger.schedule(SCHEDULED);
-    await service.until("the first scheduled transfer", async () => (await service.ledger.due()) < SCHEDULED);
-    await service.expectAllPaidDuring(service.deploy(servers));
+    await service.loseWebhooks(LOST_WEBHOOKS);
+    await service.until("the sweep", async () => (await service.unswept()) < LOST_WEBHOOKS);
+    await service.expectAllSyncedDuring(service.deploy(servers));
 
     await service.expectRecovery();
     expect(service.failedProbes).toEqual([]);
@@ -132,13 +134,13 @@ await describeWithAllServers([...QUORUM, "postgres", "mariadb", "prometheus"], "
       const [, seconds] = /quarantined for ([\d.]+)s/.exec(stdout) ?? expect.fail(stdout);
       await sleep(1_000 * Number(seconds));
     }
-    await service.expectAllPaidDuring(Promise.all(added.map(prepare)));
-    await service.expectAllPaidDuring(service.deploy(servers));
+    await service.expectAllSyncedDuring(Promise.all(added.map(prepare)));
+    await service.expectAllSyncedDuring(service.deploy(servers));
 
     // The new servers are now spares. The operator waits for a quiet time, in which no granted lock suppresses an alert.
     await sleep(3 * MINUTE_MS);
     expect(await service.alerts.active()).toEqual([]);
-    await service.expectAllPaidDuring(command("change-servers", "--yes"));
+    await service.expectAllSyncedDuring(command("change-servers", "--yes"));
 
     await service.expectRecovery();
     expect(service.failedProbes).toEqual([]);
@@ -152,7 +154,7 @@ function startQuorum(): Promise<[RunningServer, RunningServer, RunningServer]> {
 
 /** A request's cost depends on its keys, so batching doesn't raise the capacity, and a light load is enough to exceed it. */
 async function startOnSlowServers({ msPerKey }: { readonly msPerKey: number }): Promise<Service> {
-  const weightOf = (bytes: Buffer): number => new Set(bytes.toString("latin1").match(/account:\d+/g)).size;
+  const weightOf = (bytes: Buffer): number => new Set(bytes.toString("latin1").match(/customer:\d+/g)).size;
   const servers = await startQuorum();
   const throttles = await Promise.all(
     servers.map((server) => startThrottle(server, { after: onTestFinished, weightOf })),
@@ -162,15 +164,15 @@ async function startOnSlowServers({ msPerKey }: { readonly msPerKey: number }): 
   return service;
 }
 
-/** Transfers per second, from a few customers who each wait for their response. */
+/** Webhooks per second, from a few senders that each wait for their response. */
 async function measureCapacity(service: Service): Promise<number> {
-  const [customers, transfersEach] = [6, 8];
-  const customer = async (): Promise<void> => {
-    for (let i = 0; i < transfersEach; i++) expect(await service.transfer()).toBe(PAID);
+  const [senders, webhooksEach] = [6, 8];
+  const sender = async (): Promise<void> => {
+    for (let i = 0; i < webhooksEach; i++) expect(await service.webhook()).toBe(SYNCED);
   };
   const startMs = performance.now();
-  await Promise.all(Array.from({ length: customers }, customer));
-  return (1_000 * customers * transfersEach) / (performance.now() - startMs);
+  await Promise.all(Array.from({ length: senders }, sender));
+  return (1_000 * senders * webhooksEach) / (performance.now() - startMs);
 }
 
 /** With a user of its own, because `read_only` doesn't apply to an administrator. */

@@ -1,19 +1,19 @@
 /** Three replicas of the example service, with their database, a load balancer, readiness probes and alerts. */
-import { randomUUID } from "node:crypto";
 import { expect, onTestFinished } from "vitest";
-import { startReplica, type Replica } from "../../docs/examples/replica.js";
+import { idsFrom, startCustomers, type Customers } from "../../docs/examples/customers.js";
+import { startReplica, SYNCED, type Replica } from "../../docs/examples/replica.js";
 import { initServers } from "../../tools/init-servers.js";
 import { freePort } from "../../tools/servers/free-port.js";
 import { waitUntil } from "../../tools/servers/wait-until.js";
 import { startAlerts, type Alerts } from "./alerts.js";
-import { CUSTOMERS, startLedger, type Ledger } from "./ledger.js";
 
 type Backends = readonly { readonly url: string }[];
 
-export const PAID = "201 paid";
 /** How long a minute of the alert rules lasts. */
 export const MINUTE_MS = 3_000;
 const REPLICAS = 3;
+/** This many customers get webhooks. As many more are left to the sweep. */
+const CUSTOMERS = 10_000;
 const USUAL_PER_SECOND = 5;
 const PROBE_INTERVAL_MS = 1_000;
 /** The only setting that isn't the default. It shortens each quarantine. */
@@ -28,17 +28,17 @@ export function variablesOf(backends: Backends): NodeJS.ProcessEnv {
 
 /** Resolves once a replica leads. */
 export async function startService(backends: Backends, minuteMs: number = MINUTE_MS): Promise<Service> {
-  const [ledger] = await Promise.all([
-    startLedger(),
+  const [customers] = await Promise.all([
+    startCustomers(2 * CUSTOMERS),
     initServers(backends, { maxValidityMs: MAX_VALIDITY_MS }),
   ]);
-  const env = { ...variablesOf(backends), DATABASE_URL: ledger.url };
+  const env = { ...variablesOf(backends), ...customers.env };
   const replicas = await Promise.all(
     Array.from({ length: REPLICAS }, async () => startReplica(await freePort(), env)),
   );
   const service = new Service(
     replicas,
-    ledger,
+    customers,
     await startAlerts(
       replicas.map(({ port }) => port),
       minuteMs,
@@ -49,7 +49,6 @@ export async function startService(backends: Backends, minuteMs: number = MINUTE
 }
 
 export class Service {
-  readonly ledger: Ledger;
   readonly alerts: Alerts;
   /** Those that the load balancer uses. */
   readonly replicas: Replica[];
@@ -57,14 +56,16 @@ export class Service {
   readonly failedProbes: string[] = [];
   readonly probesMs: number[] = [];
   readonly #stopped: Replica[] = [];
-  readonly #paidIds: string[] = [];
-  /** Transfers and probes that await a response. */
+  readonly #customers: Customers;
+  readonly #syncedIds: number[] = [];
+  readonly #sweptIds: number[] = [];
+  /** Webhooks and probes that await a response. */
   readonly #pending = new Map<Promise<unknown>, Replica>();
   #sent = 0;
 
-  constructor(replicas: Replica[], ledger: Ledger, alerts: Alerts) {
+  constructor(replicas: Replica[], customers: Customers, alerts: Alerts) {
     this.replicas = replicas;
-    this.ledger = ledger;
+    this.#customers = customers;
     this.alerts = alerts;
   }
 
@@ -83,22 +84,31 @@ export class Service {
     onTestFinished(() => clearInterval(timer));
   }
 
-  /** Sends the next replica a transfer between the next two customers. */
-  async transfer(): Promise<string> {
+  /** Changes the next customer's plan, and tells the next replica. */
+  async webhook(): Promise<string> {
     const number = this.#sent++;
     const replica = this.replicas[number % this.replicas.length] as Replica;
-    const payer = 1 + ((2 * number) % CUSTOMERS);
-    const id = randomUUID();
+    const id = 1 + number;
 
-    const response = await this.#track(
-      replica,
-      replica.transfer(id, { payer, payee: payer + 1, cents: 1 + number }),
-    );
-    if (response === PAID) this.#paidIds.push(id);
+    this.#customers.changePlan(id);
+    const response = await this.#track(replica, replica.notify(id));
+    if (response === SYNCED) this.#syncedIds.push(id);
     return response;
   }
 
-  /** Sends transfers at a fixed rate, however slow the service is, until `event` has ended. Resolves to the responses. */
+  /** Changes the plans of this many further customers, which only the sweep can notice. */
+  async loseWebhooks(count: number): Promise<void> {
+    const ids = idsFrom(CUSTOMERS + this.#sweptIds.length + 1, count);
+    this.#sweptIds.push(...ids);
+    await this.#customers.loseWebhooks(ids);
+  }
+
+  /** How many of those customers still have their old plan. */
+  async unswept(): Promise<number> {
+    return (await this.#customers.audit(this.#sweptIds)).length;
+  }
+
+  /** Sends webhooks at a fixed rate, however slow the service is, until `event` has ended. Resolves to the responses. */
   async trafficDuring(
     event: Promise<unknown>,
     perSecond: number = USUAL_PER_SECOND,
@@ -107,19 +117,19 @@ export class Service {
     const responses: Promise<string>[] = [];
     const timer = setInterval(() => {
       const due = ((performance.now() - startMs) / 1_000) * perSecond;
-      while (responses.length < due) responses.push(this.transfer());
+      while (responses.length < due) responses.push(this.webhook());
     }, 1_000 / perSecond);
     await event.finally(() => clearInterval(timer));
     return Promise.all(responses);
   }
 
-  async expectAllPaidDuring(event: Promise<unknown>): Promise<void> {
-    expect([...new Set(await this.trafficDuring(event))], this.#logTails()).toEqual([PAID]);
+  async expectAllSyncedDuring(event: Promise<unknown>): Promise<void> {
+    expect([...new Set(await this.trafficDuring(event))], this.#logTails()).toEqual([SYNCED]);
   }
 
   /** Replaces one replica at a time, in the worst order: whichever old one leads goes next. */
   async deploy(backends: Backends): Promise<void> {
-    const env = { ...variablesOf(backends), DATABASE_URL: this.ledger.url };
+    const env = { ...variablesOf(backends), ...this.#customers.env };
     for (let left = REPLICAS; left > 0; left--) {
       const leader = this.replicas.slice(0, left).findIndex(({ log }) => log.includes("leading"));
       const [old] = this.replicas.splice(Math.max(leader, 0), 1) as [Replica];
@@ -153,13 +163,13 @@ export class Service {
 
   /** Every phase ends with this. `fired` lists the alerts that the phase must have fired, and no other may have. */
   async expectRecovery(fired: readonly string[] = []): Promise<void> {
-    await this.ledger.schedule(1);
-    const leaderWorks = this.until("the scheduled transfers", async () => (await this.ledger.due()) === 0);
-    await this.expectAllPaidDuring(Promise.all([leaderWorks, this.untilAlertsClear()]));
+    await this.loseWebhooks(1);
+    const leaderWorks = this.until("the sweep", async () => (await this.unswept()) === 0);
+    await this.expectAllSyncedDuring(Promise.all([leaderWorks, this.untilAlertsClear()]));
     await Promise.all(this.#pending.keys());
 
     expect(await this.alerts.fired(), this.#logTails()).toEqual(fired);
-    await this.ledger.expectBalanced(this.#paidIds);
+    expect(await this.#customers.audit(this.#syncedIds), "customers with an old plan").toEqual([]);
   }
 
   #track<T>(replica: Replica, response: Promise<T>): Promise<T> {

@@ -2,13 +2,10 @@
  * The examples that use pg, behind a PgBouncer with its default settings, which rejects unknown startup parameters.
  * `billing.test.ts` does the same for the billing example.
  */
-import { once } from "node:events";
 import { readdirSync, readFileSync } from "node:fs";
-import { createServer } from "node:http";
-import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import pg from "pg";
-import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from "vitest";
+import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
 import { postgresMarksSchema } from "../../../src/guard/postgres.js";
 import { describeWithAllServers } from "../../tools/servers/needs.js";
 import type { RunningServer } from "../../tools/servers/running-server.js";
@@ -21,7 +18,7 @@ const read = (file: string): string => readFileSync(join(root, file), "utf8");
 /** Records the timeout under which each transaction passes the guard. */
 const TABLES = `
   DROP SCHEMA public CASCADE; CREATE SCHEMA public; ${postgresMarksSchema()}
-  CREATE TABLE accounts AS SELECT '7' AS id, 100 AS balance;
+  CREATE TABLE accounts (id, balance) AS VALUES (7, 100), (8, 0);
   CREATE TABLE orders AS SELECT 42 AS id, 'new' AS state;
   CREATE TABLE timeouts (timeout text);
   CREATE FUNCTION record_timeout() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
@@ -36,22 +33,19 @@ const calling = (call: string): string => `
   import * as config from "quorum-lock/config";
   const ownPool = new driver.default.Pool({ connectionString: process.env.DATABASE_URL });
   const ownLocker = await config.openLocker();
-  const lease = { key: "7", token: 1 };
+  const ownGuard = (await import("quorum-lock/guard/postgres")).postgresGuard(ownPool);
   ${call};
   process.exit();`;
 
 const GUARDED = {
-  "examples/payment-worker.mjs": read("examples/payment-worker.mjs"),
-  "the steps in docs/locking/fencing.md": blockWith("function deposit(id", read("docs/locking/fencing.md")),
-  "the recipe for pg in docs/locking/fencing.md":
-    blockWith("function setBalance(pool", read("docs/locking/fencing.md")) +
-    calling("await setBalance(ownPool, lease, 1)"),
+  "examples/deposit.mjs": read("examples/deposit.mjs"),
+  "the steps in docs/locking/fencing.md": blockWith("postgresGuard(pool)", read("docs/locking/fencing.md")),
+  "the transfer in docs/locking/fencing.md":
+    blockWith("function transfer(", read("docs/locking/fencing.md")) +
+    calling("await transfer(ownLocker, ownGuard, { from: 7, to: 8, amount: 1 })"),
   "the detached lock in docs/locking/recipes.md":
     blockWith("function ship(", read("docs/locking/recipes.md")) +
-    calling("await submit(ownLocker, async (message) => ship(ownLocker, ownPool, message))"),
-  "the docstring of guardPostgresTransaction":
-    blockWith("function setBalance(", read("src/guard/postgres.ts").replaceAll(/^ \* ?/gm, "")) +
-    calling("await setBalance(ownPool, lease, 1)"),
+    calling("await submit(ownLocker, async (message) => ship(ownLocker, ownGuard, message))"),
 };
 
 const UNGUARDED = {
@@ -103,18 +97,14 @@ await describeWithAllServers(["postgres", "pgbouncer"], "behind PgBouncer", () =
     await project?.remove();
   });
 
-  function run(name: string, env: NodeJS.ProcessEnv = {}): Promise<string> {
+  function run(name: string): Promise<string> {
     const file = `${[...Object.keys(GUARDED), ...Object.keys(UNGUARDED)].indexOf(name)}.mjs`;
     const urls = { DATABASE_URL: pooler.url, QUORUM_LOCK_BACKENDS: pooler.url };
-    return project.run(process.execPath, [file, "7", "10"], { ...urls, ...env });
+    return project.run(process.execPath, [file], urls);
   }
 
   test.each(Object.keys(GUARDED))("%s commits, and limits how long it can block others", async (name) => {
-    const approval = createServer((_, response) => response.end());
-    await once(approval.listen(0, "127.0.0.1"), "listening");
-    onTestFinished(() => approval.close().closeAllConnections());
-
-    await run(name, { APPROVAL_URL: `http://127.0.0.1:${(approval.address() as AddressInfo).port}` });
+    await run(name);
     expect((await database.query("SELECT DISTINCT * FROM timeouts")).rows).toEqual([{ timeout: "10s" }]);
   });
 

@@ -145,7 +145,7 @@ test.each(mistakes.filter(({ name, wrong }) => name !== AT_SHUTDOWN && !wrong.in
     expect(await runOnTwoHosts(right)).toEqual({
       mostAtOnce: 1,
       isStuck: false,
-      warnings: right.includes("timeoutMs") ? ["LONG_HOLD"] : [],
+      warnings: right.includes("callbackTimeoutMs") ? ["LONG_HOLD"] : [],
     });
   },
 );

@@ -23,7 +23,7 @@ beforeAll(async () => {
   const deposit = recipe("Lock around a transaction");
   const files = {
     "deposit.mts": deposit,
-    "unguarded-deposit.mts": deposit.replace(/await guardPostgres.*/, ""),
+    "unguarded-deposit.mts": deposit.replace(/await checkPostgresToken.*/, ""),
     "transfer.mts": recipe("Transfers and helpers", "docs/locking/fencing.md"),
     "oauth.mts": recipe("Refresh an OAuth token"),
     "bullmq.mts": recipe("Prevent overlapping BullMQ").replace(

@@ -1,6 +1,7 @@
-/** A process that runs examples/payment-service.mjs as it stands, until the end of the test. */
+/** A process that runs examples/sync-service.mjs, until the end of the test. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { onTestFinished } from "vitest";
 import { waitUntil } from "../../tools/servers/wait-until.js";
@@ -11,19 +12,27 @@ export interface Replica {
   readonly url: string;
   /** The messages that it has logged. */
   readonly log: readonly string[];
-  /** Resolves to the response's status and outcome, such as "201 paid", or to "no response". */
-  transfer(id: string, body: unknown): Promise<string>;
+  /** Sends a webhook. Resolves to the response's status and outcome, such as "200 synced", or to "no response". */
+  notify(customer: unknown): Promise<string>;
+  signal(name: NodeJS.Signals): void;
   /** Asks as the Deployment's probe does. */
   isReady(): Promise<boolean>;
   /** Sends SIGTERM, and resolves to the exit code. */
   stop(): Promise<unknown>;
 }
 
+export const SOURCE: string = readFileSync(`${root}examples/sync-service.mjs`, "utf8");
+export const SYNCED = "200 synced";
 const PROBE_TIMEOUT_MS = 6_000;
 
 /** Resolves once the replica is ready. */
-export async function startReplica(port: number, env: NodeJS.ProcessEnv): Promise<Replica> {
-  const child = spawn(process.execPath, [`${root}examples/payment-service.mjs`], {
+export async function startReplica(
+  port: number,
+  env: NodeJS.ProcessEnv,
+  source: string = SOURCE,
+): Promise<Replica> {
+  const child = spawn(process.execPath, ["--input-type=module", "--eval", source], {
+    cwd: root,
     env: { ...env, PORT: String(port) },
     stdio: ["ignore", "pipe", "inherit"],
   });
@@ -48,7 +57,8 @@ export async function startReplica(port: number, env: NodeJS.ProcessEnv): Promis
     url,
     log,
     isReady,
-    transfer: (id, body) => put(`${url}/transfers/${id}`, body).catch(() => "no response"),
+    notify: (customer) => post(`${url}/webhooks`, { customer }).catch(() => "no response"),
+    signal: (name) => void child.kill(name),
     async stop() {
       child.kill("SIGTERM");
       return (await exited)[0];
@@ -56,9 +66,9 @@ export async function startReplica(port: number, env: NodeJS.ProcessEnv): Promis
   };
 }
 
-async function put(url: string, body: unknown): Promise<string> {
+async function post(url: string, body: unknown): Promise<string> {
   const headers = { "content-type": "application/json" };
-  const response = await fetch(url, { method: "PUT", headers, body: JSON.stringify(body) });
+  const response = await fetch(url, { method: "POST", headers, body: JSON.stringify(body) });
   const { outcome } = (await response.json()) as { readonly outcome: string };
   return `${response.status} ${outcome}`;
 }

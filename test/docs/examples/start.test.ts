@@ -32,7 +32,7 @@ await describeWithAllServers(SERVERS, "the first pages", () => {
     ]);
   });
   beforeEach(async () => {
-    await database.query("DROP TABLE IF EXISTS accounts, quorum_lock_marks");
+    await database.query("DROP TABLE IF EXISTS accounts, customers, quorum_lock_marks");
     await database.query(blocksOf("docs/start.md", "sql", []).join(""));
     for (const { name, code } of startFiles(ports())) await project.write(name, code);
   });
@@ -68,11 +68,23 @@ await describeWithAllServers(SERVERS, "the first pages", () => {
     expect(await balance()).toBe("120");
   }
 
-  test("the README's example creates its tables, deposits, and exits", async () => {
-    await database.query("DROP TABLE accounts, quorum_lock_marks");
-    await project.write("readme.mjs", blocksOf("README.md", "js", ports()).join(""));
-    await project.run(process.execPath, ["readme.mjs"], env());
-    expect(await balance()).toBe("120");
+  test("the README's example stores the provider's plan, unless a newer holder has written", async () => {
+    await database.query("CREATE TABLE customers (id, plan) AS VALUES (7, 'free')");
+    const code = blocksOf("README.md", "js", [])
+      .join("")
+      .replace(/\["redis.*?\]/, JSON.stringify(urls()));
+    await project.write("readme.mjs", `${code}process.exit();`);
+    await project.write(
+      "app.js",
+      `exports.pool = new (require("pg").Pool)({ connectionString: process.env.DATABASE_URL });
+      exports.billing = { getSubscription: async () => ({ plan: process.argv[2] }) };`,
+    );
+    const sync = (plan: string) => project.run(process.execPath, ["readme.mjs", plan], env());
+
+    await sync("team");
+    await database.query("UPDATE quorum_lock_marks SET token = token + 1e12");
+    await expect(sync("stale")).rejects.toThrow("STALE_TOKEN");
+    expect((await database.query("SELECT plan FROM customers")).rows).toEqual([{ plan: "team" }]);
   });
 
   test("the stale write is rejected", async () => {

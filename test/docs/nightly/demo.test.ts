@@ -37,15 +37,15 @@ await describeWithAllServers([...coreServers.keys()], "npm run demo", () => {
   test.each([
     [
       "has no guard",
-      /guardPostgresTransaction\(.*/,
-      "database.query(sql, values);",
+      "postgresGuard(pool)",
+      "{ query: (_lease, ...statement) => pool.query(...statement) }",
       "the stale write was not rejected",
     ],
     ["loses payments", " - amount", "", "the balance is $100 instead of $50"],
   ])("fails if the worker %s", async (_, removed, replacement, complaint) => {
     const clone = await builtClone();
     symlinkSync(join(root, ".cache"), join(clone, ".cache"));
-    const worker = join(clone, "examples/payment-worker.mjs");
+    const worker = join(clone, "scripts/demo/payment-worker.mjs");
     writeFileSync(worker, readFileSync(worker, "utf8").replace(removed, replacement));
 
     const demo = startDemo(clone);

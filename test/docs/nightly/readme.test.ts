@@ -14,14 +14,15 @@ const PROGRAMS = ["redis-server", "etcd", "memcached"];
 
 await describeWithAllServers([...QUORUM, "postgres"], "from a fresh clone,", () => {
   test("the README leads to a guarded write", async () => {
-    const { clone, project, commandsOf, shell } = await setUp();
-    const [steps = "", inClone = "", ...unread] = commandsOf("README.md");
+    const { clone, commandsOf, shell } = await setUp();
+    const [inClone = "", steps = "", ...unread] = commandsOf("README.md");
     const [, withDocker = "", withoutDocker = "", init = ""] = commandsOf("docs/start.md");
     expect(unread).toEqual([]);
     expect(steps).toContain(withDocker);
 
-    writeFileSync(join(project, "deposit.mjs"), blocksOf("README.md", "js", []).join(""));
-    expect(await shell(steps.replace(withDocker, withoutDocker + init))).toMatch(/^Added 20 to 100$/m);
+    expect(await shell(steps.replace(withDocker, withoutDocker + init))).toMatch(
+      /^Added 20 to 100, with token \d+$/m,
+    );
     // The second line runs the core tests, as CI does.
     expect(await shell(`cd ${clone}\n${inClone.split("\n")[0]}`)).toContain("but is rejected");
   });

@@ -1,6 +1,7 @@
-/** Runs the README's example on each type of balance, and beside a holder that freezes at the worst moments. */
+/** Runs examples/deposit.mjs on each type of balance, and beside a holder that freezes at the worst moments. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import pg from "pg";
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from "vitest";
 import { initServers } from "../../tools/init-servers.js";
@@ -9,7 +10,7 @@ import { startServer, type RunningServer } from "../../tools/servers/start-serve
 import { startTcpProxy, type TcpProxy } from "../../tools/servers/tcp-proxy.js";
 import { waitUntil } from "../../tools/servers/wait-until.js";
 import { blocksOf, QUORUM } from "../package/first-pages.js";
-import { install, type Installed } from "../package/installed.js";
+import { install, root, type Installed } from "../package/installed.js";
 
 const SERVERS = [...QUORUM, "postgres"] as const;
 /** Ends a frozen holder's lease well before PostgreSQL ends its idle transaction. */
@@ -27,7 +28,7 @@ interface Holder {
   resume(): void;
 }
 
-await describeWithAllServers(SERVERS, "the README's example", () => {
+await describeWithAllServers(SERVERS, "the first program", () => {
   let servers: RunningServer[] = [];
   let postgres: RunningServer;
   let database: pg.Pool;
@@ -42,9 +43,8 @@ await describeWithAllServers(SERVERS, "the README's example", () => {
     database = new pg.Pool({ connectionString: postgres.url });
     await initServers(urls());
 
-    const ports = servers.map(({ port }) => port);
     project = await install(["ioredis", "etcd3", "memjs", "pg"]);
-    await project.write("readme.mjs", blocksOf("README.md", "js", ports).join(""));
+    await project.write("deposit.mjs", readFileSync(`${root}examples/deposit.mjs`, "utf8"));
   });
   beforeEach(async () => {
     await database.query("DROP TABLE IF EXISTS accounts, quorum_lock_marks");
@@ -63,7 +63,7 @@ await describeWithAllServers(SERVERS, "the README's example", () => {
       QUORUM_LOCK_BACKENDS: urls().join(),
       DATABASE_URL: postgres.url.replace(`:${postgres.port}`, `:${proxy.port}`),
     };
-    const child = spawn(process.execPath, ["readme.mjs"], { cwd: project.dir, env });
+    const child = spawn(process.execPath, ["deposit.mjs"], { cwd: project.dir, env });
     onTestFinished(async () => {
       child.kill("SIGKILL");
       await proxy.close();
@@ -100,7 +100,7 @@ await describeWithAllServers(SERVERS, "the README's example", () => {
   });
 
   test("loses no deposit when three processes run it at once on an empty database", async () => {
-    await database.query("DROP TABLE accounts, quorum_lock_marks");
+    await database.query("DROP TABLE accounts");
     const holders = await Promise.all([startHolder(), startHolder(), startHolder()]);
     for (const { outcome } of holders) expect(await outcome).toBe("committed");
     expect(await balance()).toBe("160");

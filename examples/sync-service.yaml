@@ -1,28 +1,28 @@
 apiVersion: apps/v1
 kind: Deployment
 metadata:
-  name: payments
+  name: plans
 spec:
   replicas: 3
   selector:
-    matchLabels: { app: payments }
+    matchLabels: { app: plans }
   template:
     metadata:
-      labels: { app: payments }
+      labels: { app: plans }
     spec:
       # preStop 5 s, requests 25 s, drainMs 10 s, and 5 s to spare
       terminationGracePeriodSeconds: 45
       containers:
-        - name: payments
-          image: registry.example/payments:1
-          command: [node, payment-service.mjs]
+        - name: plans
+          image: registry.example/plans:1
+          command: [node, sync-service.mjs]
           env:
             - name: QUORUM_LOCK_BACKENDS
               value: redis://redis,etcd://etcd,memcached://memcached
             - name: HOST
               value: 0.0.0.0
           envFrom:
-            - secretRef: { name: payments } # DATABASE_URL and DASHBOARD_PASSWORD
+            - secretRef: { name: plans } # DATABASE_URL, BILLING_URL and DASHBOARD_PASSWORD
           readinessProbe:
             httpGet: { path: /readyz, port: 3000 }
             timeoutSeconds: 6

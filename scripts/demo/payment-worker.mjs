@@ -8,13 +8,14 @@
  */
 import pg from "pg";
 import { openLocker } from "quorum-lock/config";
-import { guardPostgresTransaction } from "quorum-lock/guard/postgres";
+import { postgresGuard } from "quorum-lock/guard/postgres";
 
 const account = process.argv[2];
 const amount = Number(process.argv[3]);
 
-const database = new pg.Pool({ connectionString: process.env.DATABASE_URL });
-database.on("error", console.error); // or an idle connection that breaks would crash the process
+const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL });
+pool.on("error", console.error); // or an idle connection that breaks would crash the process
+const db = postgresGuard(pool);
 const locker = await openLocker();
 
 try {
@@ -24,25 +25,20 @@ try {
   process.exitCode = 1;
 } finally {
   await locker.close();
-  await database.end();
+  await pool.end();
 }
 
 async function pay(lease) {
   // Guard the read too. Otherwise an older holder could still write after it, and we would overwrite that payment.
-  const { rows } = await guardedQuery(lease, "SELECT balance FROM accounts WHERE id = $1", [account]);
+  const { rows } = await db.query(lease, "SELECT balance FROM accounts WHERE id = $1", [account]);
   log("read", { token: lease.token, balance: rows[0].balance });
 
   const approval = await fetch(process.env.APPROVAL_URL, { method: "POST", body: String(amount) });
   if (!approval.ok) throw new Error("the payment was declined");
 
   const balance = rows[0].balance - amount;
-  await guardedQuery(lease, "UPDATE accounts SET balance = $2 WHERE id = $1", [account, balance]);
+  await db.query(lease, "UPDATE accounts SET balance = $2 WHERE id = $1", [account, balance]);
   log("wrote", { token: lease.token, balance });
-}
-
-/** Throws STALE_TOKEN, and changes nothing, if a newer holder has committed a guarded transaction. */
-function guardedQuery(lease, sql, values) {
-  return guardPostgresTransaction(database, lease, (tx) => tx.query(sql, values));
 }
 
 function log(event, details) {

@@ -1,0 +1,33 @@
+/**
+ * Adds 20 to a balance, with slow work between the read and the write. The README has the commands that run it.
+ * It needs QUORUM_LOCK_BACKENDS and DATABASE_URL.
+ */
+import { setTimeout as sleep } from "node:timers/promises";
+import pg from "pg";
+import { openLocker } from "quorum-lock/config";
+import { postgresGuard } from "quorum-lock/guard/postgres";
+
+const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL });
+pool.on("error", console.error); // or an idle connection that breaks would crash the process
+const db = postgresGuard(pool);
+await db.createTable();
+
+const locker = await openLocker();
+process.once("SIGTERM", shutDown).once("SIGINT", shutDown);
+
+await locker.withLock("account:7", async (lease) => {
+  await db.query(lease, "CREATE TABLE IF NOT EXISTS accounts (id, balance) AS VALUES (7, 100)");
+
+  // The write depends on this read, so it needs the guard too.
+  const { rows } = await db.query(lease, "SELECT balance FROM accounts WHERE id = 7");
+  await sleep(1_000); // a slow fraud check
+  await db.query(lease, "UPDATE accounts SET balance = $1::numeric + 20 WHERE id = 7", [rows[0].balance]);
+  console.log(`Added 20 to ${rows[0].balance}, with token ${lease.token}`);
+});
+await shutDown();
+
+/** Gives a running deposit ten seconds to finish. */
+async function shutDown() {
+  const { unreleased } = await locker.close({ drainMs: 10_000 });
+  process.exit(unreleased.length);
+}

@@ -1,0 +1,116 @@
+/** Why the example service needs its lock and its guard, and what it answers. test/chaos/service adds load and outages. */
+import { expect, onTestFinished, test, vi } from "vitest";
+import { openLocker } from "../../../src/config/index.js";
+import { freePort } from "../../tools/servers/free-port.js";
+import { describeWithAllServers } from "../../tools/servers/needs.js";
+import { startPgbouncer } from "../../tools/servers/start-pgbouncer.js";
+import { startTcpProxy } from "../../tools/servers/tcp-proxy.js";
+import { idsFrom, startCustomers } from "./customers.js";
+import { SOURCE, startReplica, SYNCED, type Replica } from "./replica.js";
+
+const [RACED, FROZEN] = [1, 2];
+const NO_LOCK = "((key, { signal }, work) => work({ key, token: 1, signal }))(";
+const NO_GUARD = "{ createTable() {}, query: (lease, ...statement) => pool.query(...statement) }";
+
+await describeWithAllServers(["postgres", "pgbouncer"], "the example service", () => {
+  test.for([
+    { what: "without its lock", source: SOURCE.replace("locker.withLock(", NO_LOCK), wrong: [RACED, FROZEN] },
+    { what: "without its guard", source: SOURCE.replace("postgresGuard(pool)", NO_GUARD), wrong: [FROZEN] },
+    { what: "as it stands", source: SOURCE, wrong: [] },
+  ])(
+    "$what, a slow reply and a freeze leave these customers with an old plan: $wrong",
+    async ({ source, wrong }) => {
+      const customers = await startCustomers(2);
+      const { url, port } = customers.database;
+      const proxy = await startTcpProxy({ targetPort: port });
+      onTestFinished(() => proxy.close());
+      const env = { ...customers.env, QUORUM_LOCK_BACKENDS: url, QUORUM_LOCK_TTL: "2s" };
+      // The first replica leads, so that the second only uses the database for its webhooks.
+      const fast = await startReplica(await freePort(), env, source);
+      await vi.waitUntil(() => fast.log.includes("leading"), 30_000);
+      const slow = await startReplica(
+        await freePort(),
+        { ...env, DATABASE_URL: url.replace(`:${port}`, `:${proxy.port}`) },
+        source,
+      );
+
+      /** The plan changes twice. The slow replica has asked for it in between, and is waiting for the reply. */
+      async function changeTwice(id: number) {
+        customers.changePlan(id);
+        const held = customers.holdReply(id);
+        const firstWebhook = slow.notify(id);
+        const sendReply = await held;
+        customers.changePlan(id);
+        return { firstWebhook, sendReply };
+      }
+
+      const raced = await changeTwice(RACED);
+      const secondWebhook = await fast.notify(RACED);
+      raced.sendReply();
+      await raced.firstWebhook;
+      if (secondWebhook !== SYNCED) await redeliver(fast, RACED);
+
+      const frozen = await changeTwice(FROZEN);
+      const isWriting = proxy.cutAtRequest(0, "to-server");
+      frozen.sendReply();
+      await isWriting;
+      slow.signal("SIGSTOP");
+      await redeliver(fast, FROZEN);
+      proxy.heal();
+      slow.signal("SIGCONT");
+      await frozen.firstWebhook;
+
+      expect(await customers.audit([RACED, FROZEN])).toEqual(wrong);
+    },
+  );
+
+  test("sweeps past broken customers, respects support's changes, and finishes its requests after SIGTERM", async () => {
+    const customers = await startCustomers(40);
+    const pooler = await startPgbouncer(customers.database.port, { poolSize: 20 });
+    onTestFinished(() => pooler.stop());
+    const urls = { QUORUM_LOCK_BACKENDS: pooler.url, DATABASE_URL: pooler.url };
+    const replica = await startReplica(await freePort(), {
+      ...customers.env,
+      ...urls,
+      DASHBOARD_PASSWORD: "secret",
+    });
+    await using locker = await openLocker({ backends: [pooler.url] });
+
+    for (const id of ["01", -1, 0.5, undefined]) expect(await replica.notify(id)).toBe("400 invalid");
+    expect(await replica.notify(41)).toBe("200 ignored");
+    expect(await locker.withLock("customer:1", () => replica.notify(1))).toBe("409 try-again");
+
+    const openPage = (login: string): Promise<Response> =>
+      fetch(`${replica.url}/locks/`, { headers: { authorization: `Basic ${btoa(login)}` } });
+    expect((await openPage("operator:wrong")).status).toBe(401);
+    expect((await openPage("operator:secret")).status).toBe(200);
+
+    // Support takes a customer off billing after the sweep has chosen it.
+    const broken = idsFrom(11, 30);
+    for (const id of broken) customers.broken.add(id);
+    await locker.withLock("customer:2", async () => {
+      await customers.loseWebhooks([2, ...broken, 3]);
+      const isChosen = "SELECT FROM customers WHERE id = 2 AND sweep_at > now()";
+      await vi.waitUntil(async () => (await customers.query(isChosen)).length > 0, 30_000);
+      await customers.query("UPDATE customers SET subscription = NULL, plan = 'free' WHERE id = 2");
+    });
+    await vi.waitUntil(async () => (await customers.audit([3])).length === 0, 20_000);
+    expect(await customers.query("SELECT plan FROM customers WHERE id = 2")).toEqual([{ plan: "free" }]);
+
+    // This request is blocked until the replica has stopped listening.
+    customers.changePlan(1);
+    const held = customers.holdReply(1);
+    const inFlight = replica.notify(1);
+    const sendReply = await held;
+    const exitCode = replica.stop();
+    await vi.waitUntil(async () => !(await replica.isReady()), 30_000);
+    sendReply();
+    expect([await inFlight, await exitCode, await customers.audit([1])]).toEqual([SYNCED, 0, []]);
+    expect([await locker.isLocked("customer:1"), await locker.isLocked("sweep")]).toEqual([false, false]);
+  });
+});
+
+/** As the provider does, until a webhook succeeds. */
+async function redeliver(replica: Replica, id: number): Promise<void> {
+  await vi.waitUntil(async () => (await replica.notify(id)) === SYNCED, 30_000);
+}
