@@ -30,6 +30,7 @@ export function copyWithNewestDrivers(root, copy) {
 
   // The ORMs among the development dependencies may not have declared support for a new major version yet.
   const options = ["--no-save", "--no-audit", "--no-fund", "--force", "--loglevel=error"];
+  options.push("--workspaces", "--include-workspace-root");
   execFileSync("npm", ["install", ...options, ...DRIVERS.map((name) => `${name}@latest`)], {
     cwd: copy,
     stdio: "inherit",

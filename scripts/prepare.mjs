@@ -4,12 +4,18 @@
  */
 import { execSync } from "node:child_process";
 import { existsSync } from "node:fs";
+import { sep } from "node:path";
 import { fileURLToPath } from "node:url";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 
-// npm 10 runs "prepare" even for `npm pack --ignore-scripts`, which would replace dist/ under running tests.
-if (process.env["npm_config_ignore_scripts"] !== "true") {
+const { npm_command: command, npm_config_local_prefix: project } = process.env;
+
+if (command === "ci" && `${project}${sep}` === root) {
+  // In the checkout itself, each command that needs dist/ builds it. An editor only needs this module.
+  await import("./embed-lua.mjs");
+} else if (process.env["npm_config_ignore_scripts"] !== "true") {
+  // npm 10 runs "prepare" even for `npm pack --ignore-scripts`, which would replace dist/ under running tests.
   if (!existsSync(`${root}node_modules/typescript`)) installBuildTools();
   await import("./build.mjs");
 }

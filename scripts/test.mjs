@@ -29,6 +29,8 @@ process.once("exit", () => {
 });
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.once(signal, () => process.exit(130));
 useCertificatesForNpmOnly();
+// Only the core tests are known to need no extras.
+if (first !== undefined) await import("./extras.mjs");
 process.exitCode = (await runChosen()) ? 0 : 1;
 
 async function runChosen() {

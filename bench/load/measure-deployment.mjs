@@ -28,6 +28,7 @@ export async function measureDeployment({ backends, plan, json, svg }) {
   console.log(json ? JSON.stringify(report, undefined, 2) : reportText(report));
   process.exitCode = exitCodeOf(report);
   if (svg !== undefined) {
+    await import("../../scripts/extras.mjs");
     const { waitChart } = await import("../../scripts/charts/wait-chart.mjs");
     writeFileSync(svg, waitChart(report, planText(plan)));
   }

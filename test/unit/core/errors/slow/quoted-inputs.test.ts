@@ -3,9 +3,9 @@ import { exec, execFile, execFileSync, execSync } from "node:child_process";
 import { promisify } from "node:util";
 import { DrizzleQueryError } from "drizzle-orm/errors";
 import { describe, expect, test } from "vitest";
-import { describeError, describeStack } from "../../../../src/core/errors/errors.js";
-import { createJobs } from "../../../../src/jobs/index.js";
-import { startedStage } from "../locker/stage.js";
+import { describeError, describeStack } from "../../../../../src/core/errors/errors.js";
+import { createJobs } from "../../../../../src/jobs/index.js";
+import { startedStage } from "../../locker/stage.js";
 
 const SECRET = "CORRECT-HORSE";
 const PIPE = { stdio: "pipe" } as const;
