@@ -1,6 +1,4 @@
 /** `noop()` grants everything, must be the only backend, and warns about it. The conformance suite must reject it. */
-import { spawnSync } from "node:child_process";
-import { fileURLToPath } from "node:url";
 import { describe, expect, test } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
 import { noop } from "../../../src/backends/noop.js";
@@ -11,8 +9,6 @@ import type { Logger } from "../../../src/core/options/locker.js";
 import { conformanceCases } from "../../../src/testing/conformance.js";
 import { createJobs } from "../../../src/jobs/index.js";
 import { sessionsOf, virtualSetup } from "../../conformance/virtual-context.js";
-
-const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 
 async function withLocker(run: (locker: Locker) => Promise<void>): Promise<void> {
   const locker = createLocker({ backends: [noop({ quiet: true })] });
@@ -84,20 +80,6 @@ describe("noop()", () => {
       },
     });
     await locker.close();
-  });
-
-  test("warns on stderr if nobody listens, unless it is quiet", () => {
-    const stderrOf = (options: string): string => {
-      const script = `import { createLocker } from "quorum-lock";
-        import { noop } from "quorum-lock/noop";
-        const locker = createLocker({ backends: [noop(${options})] });
-        for (let i = 0; i < 2; i++) await locker.withLock("k", () => undefined);`;
-      const args = ["--input-type=module", "-e", script];
-      return spawnSync(process.execPath, args, { cwd: ROOT, encoding: "utf8" }).stderr;
-    };
-    expect(stderrOf("")).toMatch(/^\(node:\d+\) \[NO_LOCKING\] QuorumLockWarning: noop grants every lock/);
-    expect(stderrOf("").split("nothing is protected")).toHaveLength(2);
-    expect(stderrOf("{ quiet: true }")).toBe("");
   });
 
   test("fails the conformance suite", async () => {

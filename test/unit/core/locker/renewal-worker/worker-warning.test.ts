@@ -21,10 +21,12 @@ class IdleThread extends EventEmitter {
 let time: VirtualTime;
 beforeEach(() => {
   time = useVirtualProcess();
-  const spy = vi.spyOn(threads, "Worker").mockImplementation(function () {
+  vi.spyOn(threads, "Worker").mockImplementation(function () {
     return new IdleThread();
   } as never);
-  return () => spy.mockRestore();
+  // The worker's script is in dist/, which may not have been built.
+  vi.spyOn(fs, "accessSync").mockReturnValue();
+  return () => vi.restoreAllMocks();
 });
 
 const wait = <T>(promise: Promise<T>): Promise<T> => time.until(promise, { limitMs: 3_600_000 });
@@ -160,7 +162,7 @@ test.each([
     const { run, warnings } = await withNewWorker();
     await run();
     if (isLoaded) startedThreads()[0]?.emit("message", { locker: 0, isLoaded });
-    using _ = vi.spyOn(fs, "accessSync").mockImplementation(() => expect.fail("ENOENT"));
+    vi.mocked(fs.accessSync).mockImplementation(() => expect.fail("ENOENT"));
     await time.advance(IDLE_TIMEOUT_MS / 2);
 
     const workerData: unknown = vi.mocked(threads.Worker).mock.lastCall?.[1]?.workerData;
@@ -180,11 +182,11 @@ test.each<readonly [string, (thread: IdleThread) => unknown]>([
   using sent = vi.spyOn(IdleThread.prototype, "postMessage");
   const { run, warnings } = await withNewWorker();
   const threadCounts = await run(async () => {
-    const missing = vi.spyOn(fs, "accessSync").mockImplementation(() => expect.fail("ENOENT"));
+    vi.mocked(fs.accessSync).mockImplementation(() => expect.fail("ENOENT"));
     fail(startedThreads()[0] as IdleThread);
     await time.sleep(5_000);
     const whileMissing = startedThreads().length;
-    missing.mockRestore();
+    vi.mocked(fs.accessSync).mockReturnValue();
     await time.sleep(500);
     return [whileMissing, startedThreads().length];
   });

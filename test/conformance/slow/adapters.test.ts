@@ -3,9 +3,9 @@ import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, test } from "vitest";
-import { adapterCapabilities, adapterNames } from "../../scripts/adapter-samples.mjs";
+import { adapterCapabilities, adapterNames } from "../../../scripts/adapter-samples.mjs";
 
-const ROOT = fileURLToPath(new URL("../..", import.meta.url));
+const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 const adapters = adapterNames();
 const capabilities = await adapterCapabilities();
 const locks = adapters.filter((name) =>
