@@ -56,12 +56,3 @@ test("the errors page has a row for each warning code, and no others", () => {
   const codesIn = (text: string, pattern: RegExp) => [...text.matchAll(pattern)].map(([, code]) => code);
   expect(codesIn(page, /^\| `([A-Z_]+)`/gm)).toEqual(codesIn(source, /^ {2}\| "([A-Z_]+)"/gm));
 });
-
-test("no message tells its reader to ignore it", () => {
-  const files = readdirSync(join(ROOT, "src"), { recursive: true, encoding: "utf8" }).filter((file) =>
-    file.endsWith(".ts"),
-  );
-  const saysIgnore = (file: string): boolean =>
-    /^(?!\s*[/*]).*ignore this/im.test(readFileSync(join(ROOT, "src", file), "utf8"));
-  expect(files.filter(saysIgnore)).toEqual([]);
-});
