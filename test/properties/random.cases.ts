@@ -3,6 +3,7 @@ import { test } from "vitest";
 import { fc } from "../tools/fast-check.js";
 import { addToSummary } from "../tools/summary.js";
 import { CALLS, scenarios } from "./generators.js";
+import type { History } from "./history.js";
 import { PROPERTIES, violationsOf, type Property } from "./properties.js";
 import { report } from "./report.js";
 import type { Scenario } from "./scenario.js";
@@ -12,21 +13,31 @@ export function itHoldsInRandomScenarios(calls: keyof typeof CALLS, numRuns: num
   // With one seed, all properties get the same scenarios, and each is only played once.
   const { seed = Date.now() } = fc.readConfigureGlobal();
   const violated = new Map<string, readonly Property[]>();
+  let playing: Promise<History> | undefined;
   const holds = async (property: Property, scenario: Scenario): Promise<boolean> => {
     const text = JSON.stringify(scenario);
-    const known = violated.get(text) ?? violationsOf(await play(scenario)).map((each) => each.property);
+    const known =
+      violated.get(text) ?? violationsOf(await (playing = play(scenario))).map((each) => each.property);
     violated.set(text, known);
     return !known.includes(property);
   };
 
   test.for(Object.keys(PROPERTIES) as Property[])("%s", async (property) => {
-    const { failed, counterexample, errorInstance } = await fc.check(
+    const {
+      failed,
+      counterexample,
+      numRuns: played,
+    } = await fc.check(
       fc.asyncProperty(scenarios(CALLS[calls]), (scenario) => holds(property, scenario)),
       // Without a bias, which would favor the smallest and the largest values.
       { numRuns, seed, unbiased: true },
     );
     if (!failed) return addToSummary("properties", `${property}: ${numRuns} with ${calls}`);
-    if (counterexample === null) throw new Error("fast-check found no scenario", { cause: errorInstance });
+
+    // At its time limit, fast-check doesn't wait for the current scenario, and two scenarios can't share the process.
+    await Promise.allSettled([playing]);
+    if (counterexample === null)
+      throw new Error(`fast-check stopped after ${played} of ${numRuns} scenarios`);
 
     const history = await play(counterexample[0]);
     throw new Error(
