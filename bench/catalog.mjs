@@ -11,6 +11,7 @@ export const CASES = {
   clusters: { file: "clusters", about: "the pause when a cluster loses its leader (needs Linux)" },
   operations: { file: "operations", about: "what each operation costs a Redis server" },
   leases: { file: "leases", about: "the CPU time and memory of many held leases" },
+  costs: { file: "costs", about: "an idle spell, held leases on the mixed quorum, promise hooks" },
   storage: { file: "storage", about: "the bytes that a lock leaves on Redis, etcd and memcached" },
   fleetContention: { file: "fleet", about: "a hundred hosts on one key or semaphore" },
   fleetTurns: { file: "fleet", about: "what the wait queue on etcd gains and costs" },

@@ -1,6 +1,7 @@
 /** Starts servers and processes for a case, and stops them when it ends. */
 import { fork } from "node:child_process";
 import { compile } from "../scripts/compile.mjs";
+import { VERROU } from "./application/locks.mjs";
 import { versionOf, LIBRARIES } from "./libraries.mjs";
 
 /**
@@ -78,7 +79,7 @@ export async function createTools({ quick }) {
       return {
         ask,
         open(options) {
-          if (LIBRARIES.includes(options.library)) {
+          if ([...LIBRARIES, VERROU].includes(options.library)) {
             versions.add(`${options.library} ${versionOf(options.library)}`);
           }
           return ask("open", options);

@@ -6,7 +6,7 @@ import { DELETE_OWN, openLibrary, OURS, RETRY_MS } from "../libraries.mjs";
 
 /** @typedef {{ kind: keyof typeof DRIVERS, url: string }} Server */
 
-/** @typedef {{ library: string, servers: readonly Server[], waitMs: number, pipelining: boolean }} Settings */
+/** @typedef {{ library: string, servers: readonly Server[], waitMs: number, pipelining: boolean, commandTimeout?: number }} Settings */
 
 /**
  * `using` takes a mutex. A lock has `usingAll`, `usingPermit`, `reading` and `writing` if a case needs them.
@@ -15,6 +15,8 @@ import { DELETE_OWN, openLibrary, OURS, RETRY_MS } from "../libraries.mjs";
 
 export const ADVISORY = "advisory lock";
 export const LEASE_ROW = "lease row";
+export const VERROU = "@verrou/core";
+export const ETCD3 = "etcd3's `lock()`";
 export const BARE_MAJORITY = "bare majority lock";
 
 /** quorum-lock's default. */
@@ -25,7 +27,8 @@ const POOL_SIZE = 128;
 export const DRIVERS = {
   redis: {
     load: () => import("ioredis"),
-    connect: ({ Redis }, url, { pipelining }) => new Redis(url.href, { enableAutoPipelining: pipelining }),
+    connect: ({ Redis }, url, { pipelining, commandTimeout }) =>
+      new Redis(url.href, { enableAutoPipelining: pipelining, commandTimeout }),
   },
   postgres: {
     load: () => import("pg"),
@@ -60,6 +63,10 @@ export async function openLock(settings) {
       return advisoryLock(clients[0]);
     case LEASE_ROW:
       return leaseRow(clients[0]);
+    case VERROU:
+      return verrouLock(clients[0]);
+    case ETCD3:
+      return { using: (key, job) => clients[0].lock(key).ttl(TTL_SECONDS).do(job) };
     case BARE_MAJORITY:
       return bareMajorityLock(clients, settings);
     default:
@@ -118,6 +125,18 @@ async function leaseRow(pool) {
       await job();
       assert.equal((await pool.query({ name: "release", text: release, values })).rowCount, 1);
     },
+  };
+}
+
+/** A row with an expiry for each lock, through Verrou's Kysely driver. */
+async function verrouLock(pool) {
+  const { Kysely, PostgresDialect } = await import("kysely");
+  const { LockFactory } = await import("@verrou/core");
+  const { kyselyStore } = await import("@verrou/core/drivers/kysely");
+  const connection = new Kysely({ dialect: new PostgresDialect({ pool }) });
+  const locks = new LockFactory(kyselyStore({ connection }).factory());
+  return {
+    using: async (key, job) => assert.ok((await locks.createLock(key, TTL_SECONDS * 1_000).run(job))[0]),
   };
 }
 

@@ -1,13 +1,19 @@
 /** The servers that an application locks on, and the locks that it might use there instead of ours. */
 import { openLocker } from "../../dist/lib/config/index.js";
 import { initIfNew } from "../init-if-new.mjs";
-import { LIBRARIES, MUTEX, OURS } from "../libraries.mjs";
-import { ADVISORY, BARE_MAJORITY, LEASE_ROW } from "./locks.mjs";
+import { COMMAND_TIMEOUT_MS, LIBRARIES, MUTEX, OURS } from "../libraries.mjs";
+import { ADVISORY, BARE_MAJORITY, ETCD3, LEASE_ROW, VERROU } from "./locks.mjs";
 
 export const SETUPS = {
   "three Redis": { kinds: ["redis", "redis", "redis"], locks: LIBRARIES },
+  "three Redis, one hung": {
+    kinds: ["redis", "redis", "redis"],
+    locks: [OURS, "redlock", "redis-semaphore"],
+    hangs: true,
+  },
   "one Redis": { kinds: ["redis"], locks: [OURS, "redlock", MUTEX] },
-  PostgreSQL: { kinds: ["postgres"], locks: [OURS, ADVISORY, LEASE_ROW] },
+  PostgreSQL: { kinds: ["postgres"], locks: [OURS, VERROU, ADVISORY, LEASE_ROW] },
+  etcd: { kinds: ["etcd"], locks: [OURS, ETCD3] },
   "mixed quorum": { kinds: ["redis", "etcd", "memcached"], locks: [OURS, BARE_MAJORITY] },
 };
 
@@ -20,7 +26,7 @@ const START = {
 
 /** Starts and bootstraps the servers. @param {keyof typeof SETUPS} setup @param {import("../tools.mjs").Tools} tools */
 export async function startSetup(setup, tools) {
-  const { kinds } = SETUPS[setup];
+  const { kinds, hangs = false } = SETUPS[setup];
   const running = await Promise.all(kinds.map((kind) => START[kind](tools)));
   const servers = running.map(({ url }, i) => ({ kind: kinds[i], url }));
 
@@ -28,6 +34,8 @@ export async function startSetup(setup, tools) {
   await initIfNew(locker);
   await locker.withLock("first", () => undefined);
   await locker.close();
+  if (hangs) await running[2].freeze();
+  const commandTimeout = hangs ? COMMAND_TIMEOUT_MS : undefined;
 
   return {
     running,
@@ -41,7 +49,10 @@ export async function startSetup(setup, tools) {
     /** A process that has taken its first lock. `startup` is what that has cost. */
     async startApplication({ library, pipelining = false, waitMs = 5_000 }) {
       const worker = tools.startWorker(new URL("worker.mjs", import.meta.url));
-      return { ...worker, startup: await worker.open({ library, servers, pipelining, waitMs }) };
+      return {
+        ...worker,
+        startup: await worker.open({ library, servers, pipelining, waitMs, commandTimeout }),
+      };
     },
   };
 }

@@ -11,7 +11,7 @@ const IDLE = { cpuMs: 2, forMs: 30, maxChecks: 100 };
 let lock;
 let keys = 0;
 
-serve({ open, hold, runCallers, replay });
+serve({ open, hold, holdMany, runCallers, replay });
 
 /** Takes the first lock. The clock starts after the drivers have loaded, because an application has those anyway. */
 async function open(settings) {
@@ -32,6 +32,24 @@ async function open(settings) {
 async function hold(workMs) {
   await lockFreeKey(workMs);
   return residentMb();
+}
+
+/** Holds this many locks for `ms`, and resolves to the CPU time meanwhile, in percent of a core. */
+async function holdMany({ count, ms }) {
+  const [ends, calls] = [[], []];
+  // One at a time, so that their renewals are spread out as in an application.
+  while (ends.length < count) {
+    await new Promise((isHeld, fail) => {
+      const job = () => new Promise((end) => isHeld(ends.push(end)));
+      calls.push(lock.using(newKey(), job).catch((error) => (fail(error), Promise.reject(error))));
+    });
+  }
+  const cpuBefore = cpuMs();
+  await sleep(ms);
+  const percent = (100 * (cpuMs() - cpuBefore)) / ms;
+  for (const end of ends) end();
+  await Promise.all(calls);
+  return percent;
 }
 
 /** Each caller locks one free key after another. The times are the added latencies. */

@@ -3,14 +3,12 @@
  * servers.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { LIBRARIES } from "../libraries.mjs";
+import { COMMAND_TIMEOUT_MS, LIBRARIES } from "../libraries.mjs";
 import { compare } from "../measure.mjs";
 
 const HEALTHY = "healthy";
 /** The proxy's timers add a little more, so the table doesn't name this figure. */
 const SLOW_MS = 5;
-/** Without a timeout, some of the other libraries wait indefinitely. */
-const COMMAND_TIMEOUT_MS = 500;
 const WARM_UP_MS = 1_500;
 
 const CONDITIONS = {

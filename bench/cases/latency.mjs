@@ -27,7 +27,10 @@ const LATENCY_COLUMNS = [
 
 /** @param {Tools} tools @returns {Promise<import("../tools.mjs").Table>} */
 export async function latency(tools) {
-  return { columns: ["servers", ...LATENCY_COLUMNS], rows: await onEverySetup(measureLatency, tools) };
+  return {
+    columns: ["servers", ...LATENCY_COLUMNS],
+    rows: await onSetups(Object.keys(SETUPS), measureLatency, tools),
+  };
 }
 
 /** The part of {@link latency} for one setup. @param {keyof typeof SETUPS} setup @param {Tools} tools */
@@ -39,12 +42,13 @@ export async function latencyOn(setup, tools) {
 /** @param {Tools} tools @returns {Promise<import("../tools.mjs").Table>} */
 export async function startup(tools) {
   const figures = ["first lock, ms", "CPU time, ms", "memory, MB", "after a long job, MB"];
-  return { columns: ["servers", "lock", ...figures], rows: await onEverySetup(measureStartup, tools) };
+  const healthy = Object.keys(SETUPS).filter((name) => !SETUPS[name].hangs);
+  return { columns: ["servers", "lock", ...figures], rows: await onSetups(healthy, measureStartup, tools) };
 }
 
-async function onEverySetup(measureSetup, tools) {
+async function onSetups(names, measureSetup, tools) {
   const rows = [];
-  for (const name of Object.keys(SETUPS)) {
+  for (const name of names) {
     const ofSetup = await onSetup(name, measureSetup, tools);
     rows.push(...ofSetup.map((row) => [name, ...row]));
     tools.progress(name);
@@ -59,11 +63,11 @@ function onSetup(name, measureSetup, tools) {
 }
 
 async function measureLatency(
-  { kinds, locks, running, variantsOf, startApplication },
+  { kinds, locks, hangs, running, variantsOf, startApplication },
   { quick },
   turnMs = TURN_MS,
 ) {
-  const countsRequests = kinds.every((kind) => kind === "redis");
+  const countsRequests = !hangs && kinds.every((kind) => kind === "redis");
   const readsPerServer = async () => (countsRequests ? (await counted(running)).reads / running.length : 0);
   async function turn({ ask }, callers) {
     const before = await readsPerServer();
