@@ -75,7 +75,8 @@ export interface Locker extends Recipes, AsyncDisposable {
   /**
    * Runs `callback` under the lock, renews the lease while it runs, and releases the lock afterwards. The promise never
    * settles before the callback does. Rejects with the callback's own error, or as `acquire` does. If the lease was lost
-   * while the callback ran, it rejects with `LEASE_LOST`, which carries the callback's result. After `callbackTimeoutMs`, it rejects with
+   * while the callback ran, it rejects with `LEASE_LOST`. **If `error.returned` is true, the callback's guarded writes have committed, so don't
+   * repeat them.** Its result is then in `error.result`. After `callbackTimeoutMs`, it rejects with
    * `TIMEOUT`.
    *
    * The lock ends when `callback` returns, so await all work inside it, including a transaction's commit. Pass `lease.signal` to
@@ -200,7 +201,7 @@ export interface Locker extends Recipes, AsyncDisposable {
    *
    * export async function banner(locker: Locker, id: number): Promise<string> {
    *   const holder = await locker.getHolder(`document:${id}`);
-   *   return holder ? `${holder.label} has been editing since ${holder.since?.toLocaleTimeString()}` : "";
+   *   return holder ? `${holder.label} has been editing since ${holder.heldSince?.toLocaleTimeString()}` : "";
    * }
    * ```
    */

@@ -119,7 +119,7 @@ const OURS = Symbol.for("quorum-lock.error");
 /**
  * The base class of all operational errors. Use `code` to distinguish them. Their fields are stable.
  *
- * Each subclass composes its message from its data, so in your own tests, pass the lock's key and not a message.
+ * Each subclass composes its message from its data, so in your own tests, pass that data and not a message.
  *
  * @example
  * ```ts
@@ -555,7 +555,7 @@ export class TimeoutError extends QuorumLockError {
   }
 }
 
-/** `STALE_TOKEN`: a guard rejected a write, because a newer holder has already written. */
+/** `STALE_TOKEN`: a guard rejected a call, because a newer holder has already read or written. */
 export class StaleTokenError extends QuorumLockError {
   override readonly name: string = "StaleTokenError";
   readonly code = "STALE_TOKEN";

@@ -5,7 +5,7 @@ import { KINDS } from "../../../src/config/kinds.js";
 import { docsPages, install, root, type Installed } from "./installed.js";
 
 /** Examples with a server run in the tests of their adapter. */
-const SERVED = /\b(ioredis|etcd3|memjs|mysql2)\b|"pg"/;
+const SERVED = /\b(ioredis|etcd3|memjs|mysql2)\b|"pg"|guard\/postgres/;
 
 /** Its examples need ORMs, and are compiled and run by test/stores/guard/. */
 const OF_ORMS = "docs/locking/fencing.md";
