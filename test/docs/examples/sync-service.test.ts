@@ -1,69 +1,13 @@
-/** Why the example service needs its lock and its guard, and what it answers. test/chaos/service adds load and outages. */
+/** What the example service answers. test/chaos/service shows why it needs its lock, and adds load and outages. */
 import { expect, onTestFinished, test, vi } from "vitest";
 import { openLocker } from "../../../src/config/index.js";
 import { freePort } from "../../tools/servers/free-port.js";
 import { describeWithAllServers } from "../../tools/servers/needs.js";
 import { startPgbouncer } from "../../tools/servers/start-pgbouncer.js";
-import { startTcpProxy } from "../../tools/servers/tcp-proxy.js";
 import { idsFrom, startCustomers } from "./customers.js";
-import { SOURCE, startReplica, SYNCED, type Replica } from "./replica.js";
-
-const [RACED, FROZEN] = [1, 2];
-const NO_LOCK = "((key, { signal }, work) => work({ key, token: 1, signal }))(";
-const NO_GUARD = "{ createTable() {}, query: (lease, ...statement) => pool.query(...statement) }";
+import { startReplica, SYNCED } from "./replica.js";
 
 await describeWithAllServers(["postgres", "pgbouncer"], "the example service", () => {
-  test.for([
-    { what: "without its lock", source: SOURCE.replace("locker.withLock(", NO_LOCK), wrong: [RACED, FROZEN] },
-    { what: "without its guard", source: SOURCE.replace("postgresGuard(pool)", NO_GUARD), wrong: [FROZEN] },
-    { what: "as it stands", source: SOURCE, wrong: [] },
-  ])(
-    "$what, a slow reply and a freeze leave these customers with an old plan: $wrong",
-    async ({ source, wrong }) => {
-      const customers = await startCustomers(2);
-      const { url, port } = customers.database;
-      const proxy = await startTcpProxy({ targetPort: port });
-      onTestFinished(() => proxy.close());
-      const env = { ...customers.env, QUORUM_LOCK_BACKENDS: url, QUORUM_LOCK_TTL: "2s" };
-      // The first replica leads, so that the second only uses the database for its webhooks.
-      const fast = await startReplica(await freePort(), env, source);
-      await vi.waitUntil(() => fast.log.includes("leading"), 30_000);
-      const slow = await startReplica(
-        await freePort(),
-        { ...env, DATABASE_URL: url.replace(`:${port}`, `:${proxy.port}`) },
-        source,
-      );
-
-      /** The plan changes twice. The slow replica has asked for it in between, and is waiting for the reply. */
-      async function changeTwice(id: number) {
-        customers.changePlan(id);
-        const held = customers.holdReply(id);
-        const firstWebhook = slow.notify(id);
-        const sendReply = await held;
-        customers.changePlan(id);
-        return { firstWebhook, sendReply };
-      }
-
-      const raced = await changeTwice(RACED);
-      const secondWebhook = await fast.notify(RACED);
-      raced.sendReply();
-      await raced.firstWebhook;
-      if (secondWebhook !== SYNCED) await redeliver(fast, RACED);
-
-      const frozen = await changeTwice(FROZEN);
-      const isWriting = proxy.cutAtRequest(0, "to-server");
-      frozen.sendReply();
-      await isWriting;
-      slow.signal("SIGSTOP");
-      await redeliver(fast, FROZEN);
-      proxy.heal();
-      slow.signal("SIGCONT");
-      await frozen.firstWebhook;
-
-      expect(await customers.audit([RACED, FROZEN])).toEqual(wrong);
-    },
-  );
-
   test("sweeps past broken customers, respects support's changes, and finishes its requests after SIGTERM", async () => {
     const customers = await startCustomers(40);
     const pooler = await startPgbouncer(customers.database.port, { poolSize: 20 });
@@ -109,8 +53,3 @@ await describeWithAllServers(["postgres", "pgbouncer"], "the example service", (
     expect([await locker.isLocked("customer:1"), await locker.isLocked("sweep")]).toEqual([false, false]);
   });
 });
-
-/** As the provider does, until a webhook succeeds. */
-async function redeliver(replica: Replica, id: number): Promise<void> {
-  await vi.waitUntil(async () => (await replica.notify(id)) === SYNCED, 30_000);
-}

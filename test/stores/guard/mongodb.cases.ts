@@ -215,7 +215,7 @@ export async function describeMongodbGuard(
         const session = startTransaction(accounts);
         const account = await read(accounts, newer);
         await expect(account.update({ $set: { balance: 1 } }, { session })).rejects.toMatchObject(
-          invalid(/pass it to mongodbGuard/),
+          invalid(/pass it to findOne/),
         );
       });
 

@@ -1,0 +1,69 @@
+/** examples/sync-service.mjs needs both its lock and its guard: without either, the same two faults leave a wrong plan. */
+import { expect, onTestFinished, test, vi } from "vitest";
+import { startCustomers } from "../../docs/examples/customers.js";
+import { SOURCE, startReplica, SYNCED, type Replica } from "../../docs/examples/replica.js";
+import { freePort } from "../../tools/servers/free-port.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { startTcpProxy } from "../../tools/servers/tcp-proxy.js";
+
+const [RACED, FROZEN] = [1, 2];
+const NO_LOCK = "((key, { signal }, work) => work({ key, token: 1, signal }))(";
+const NO_GUARD = "{ createTable() {}, query: (lease, ...statement) => pool.query(...statement) }";
+
+await describeWithServer("postgres", "the example service", () => {
+  test.for([
+    { what: "without its lock", source: SOURCE.replace("locker.withLock(", NO_LOCK), wrong: [RACED, FROZEN] },
+    { what: "without its guard", source: SOURCE.replace("postgresGuard(pool)", NO_GUARD), wrong: [FROZEN] },
+    { what: "as it stands", source: SOURCE, wrong: [] },
+  ])(
+    "$what, a slow reply and a freeze leave these customers with an old plan: $wrong",
+    async ({ source, wrong }) => {
+      const customers = await startCustomers(2);
+      const { url, port } = customers.database;
+      const proxy = await startTcpProxy({ targetPort: port });
+      onTestFinished(() => proxy.close());
+      const env = { ...customers.env, QUORUM_LOCK_BACKENDS: url, QUORUM_LOCK_TTL: "2s" };
+      // The first replica leads, so that the second only uses the database for its webhooks.
+      const fast = await startReplica(await freePort(), env, source);
+      await vi.waitUntil(() => fast.log.includes("leading"), 30_000);
+      const slow = await startReplica(
+        await freePort(),
+        { ...env, DATABASE_URL: url.replace(`:${port}`, `:${proxy.port}`) },
+        source,
+      );
+
+      /** The plan changes twice. The slow replica has asked for it in between, and is waiting for the reply. */
+      async function changeTwice(id: number) {
+        customers.changePlan(id);
+        const held = customers.holdReply(id);
+        const firstWebhook = slow.notify(id);
+        const sendReply = await held;
+        customers.changePlan(id);
+        return { firstWebhook, sendReply };
+      }
+
+      const raced = await changeTwice(RACED);
+      const secondWebhook = await fast.notify(RACED);
+      raced.sendReply();
+      await raced.firstWebhook;
+      if (secondWebhook !== SYNCED) await redeliver(fast, RACED);
+
+      const frozen = await changeTwice(FROZEN);
+      const isWriting = proxy.cutAtRequest(0, "to-server");
+      frozen.sendReply();
+      await isWriting;
+      slow.signal("SIGSTOP");
+      await redeliver(fast, FROZEN);
+      proxy.heal();
+      slow.signal("SIGCONT");
+      await frozen.firstWebhook;
+
+      expect(await customers.audit([RACED, FROZEN])).toEqual(wrong);
+    },
+  );
+});
+
+/** As the provider does, until a webhook succeeds. */
+async function redeliver(replica: Replica, id: number): Promise<void> {
+  await vi.waitUntil(async () => (await replica.notify(id)) === SYNCED, 30_000);
+}
