@@ -64,6 +64,13 @@ await describeInBrowser("the site", (open) => {
     },
   );
 
+  test("draws its diagrams", async () => {
+    const page = await open("/internals/architecture");
+    const drawn =
+      '[...document.querySelectorAll(".vp-doc img")].filter((img) => img.naturalWidth > 0).length';
+    expect(await page.evaluate(drawn)).toBe(2);
+  });
+
   test("finds a page by its words", async () => {
     const page = await open("/");
     // The page hears keys only when its scripts run.
