@@ -44,7 +44,8 @@ export interface SqlGuard<Tx> {
    * no CREATE privilege.
    *
    * @throws MarkTableMissingError if only another schema or database has a table of that name, because a second table
-   * would let stale writes through. Say which one you mean with a qualified `table`.
+   * would let stale writes through. Say which one you mean with a qualified `table`. On MySQL, it only sees the
+   * tables on which its user has a privilege, so services with different default databases should always qualify it.
    */
   createTable(): Promise<void>;
   /** The same marks, for `httpGuard`. */
@@ -104,11 +105,22 @@ export interface SqlDatabase<Tx> extends TransactionPool<Tx> {
   readonly table: string;
   /** Looks for a table with that name in every schema or database, and prefers our own. */
   findTable(): Promise<FoundTable | undefined>;
-  createTable(): PromiseLike<unknown>;
+  /** Creates the table. If its place depends on the connection, it looks again first, and obeys `mayCreate`. */
+  createTable(mayCreate: (found: FoundTable | undefined) => boolean): Promise<void>;
 }
 
 /** @internal */
 export function sqlGuard<Tx>(database: SqlDatabase<Tx>, settings: SqlSettings): SqlGuard<Tx> {
+  function mayCreate(found: FoundTable | undefined): boolean {
+    // `IF NOT EXISTS` fails without the CREATE privilege, even if the table exists.
+    if (found?.isOurs === true) return false;
+    // Suppose that two services with different default databases write the same rows. If each had a table of its own,
+    // neither would see the other's marks.
+    if (found !== undefined && settings.schema === undefined)
+      throw new MarkTableMissingError(database.table, { existingTable: found.name });
+    return true;
+  }
+
   return {
     marks: database.marks,
 
@@ -122,14 +134,7 @@ export function sqlGuard<Tx>(database: SqlDatabase<Tx>, settings: SqlSettings): 
 
     async createTable() {
       await refuseNesting(`${settings.call}.createTable`);
-      // `IF NOT EXISTS` fails without the CREATE privilege, even if the table exists.
-      const found = await database.findTable();
-      if (found?.isOurs === true) return;
-      // Suppose that two services with different default databases write the same rows. If each had a table of its own,
-      // neither would see the other's marks.
-      if (found !== undefined && settings.schema === undefined)
-        throw new MarkTableMissingError(database.table, { existingTable: found.name });
-      await database.createTable();
+      if (mayCreate(await database.findTable())) await database.createTable(mayCreate);
     },
   };
 }

@@ -32,13 +32,16 @@ await describeWithAllServers(["postgres", "pgbouncer"], "the example service", (
     // Support takes a customer off billing after the sweep has chosen it.
     const broken = idsFrom(11, 30);
     for (const id of broken) customers.broken.add(id);
+    const hanging = customers.holdReply(4);
     await locker.withLock("customer:2", async () => {
-      await customers.loseWebhooks([2, ...broken, 3]);
+      await customers.loseWebhooks([2, 4, ...broken, 3]);
       const isChosen = "SELECT FROM customers WHERE id = 2 AND sweep_at > now()";
       await vi.waitUntil(async () => (await customers.query(isChosen)).length > 0, 30_000);
       await customers.query("UPDATE customers SET subscription = NULL, plan = 'free' WHERE id = 2");
     });
     await vi.waitUntil(async () => (await customers.audit([3])).length === 0, 20_000);
+    expect(replica.log).not.toContain("customer 4 will be retried");
+    (await hanging)();
     expect(await customers.query("SELECT plan FROM customers WHERE id = 2")).toEqual([{ plan: "free" }]);
 
     // This request is blocked until the replica has stopped listening.
