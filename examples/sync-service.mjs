@@ -82,7 +82,10 @@ async function getSubscription(id, signal) {
   const response = await fetch(url, { signal: AbortSignal.any([signal, timeout]) });
   const body = await response.text();
   if (!response.ok) throw new Error(`the billing provider answered ${response.status}`);
-  return JSON.parse(body);
+
+  const subscription = JSON.parse(body);
+  if (typeof subscription.plan !== "string") throw new Error("the billing provider named no plan");
+  return subscription;
 }
 
 /** Webhooks arrive out of order, so this only takes the customer from one. The provider repeats it unless it gets a 200. */
@@ -96,20 +99,26 @@ async function postWebhook(request, response) {
   return response.json({ outcome });
 }
 
-/** Runs until the signal aborts, because returning would end the leadership. One sweeper limits the load on the provider. */
+/**
+ * Runs until the signal aborts, because returning would end the leadership. Having one leader limits the load on the
+ * provider. Its five workers take at most half of the pool, which leaves room for webhooks.
+ */
 async function sweep({ signal }) {
   logger.info("leading");
+  await Promise.all(Array.from({ length: 5 }, () => syncDueCustomers(signal)));
+}
+
+async function syncDueCustomers(signal) {
   while (!signal.aborted) {
-    // Each customer goes to the back of the line before its sync, so those that always fail can't hold up the others.
-    // A batch is half of the pool, which leaves room for webhooks.
+    // Each customer goes to the back of the line before its sync, so one that always fails can't hold up the others.
     const { rows } = await pool.query(
-      `UPDATE customers SET sweep_at = now() + interval '30 seconds' WHERE id = ANY (ARRAY(
+      `UPDATE customers SET sweep_at = now() + interval '30 seconds' WHERE id = (
          SELECT id FROM customers WHERE subscription IS NOT NULL AND sweep_at <= now()
-         ORDER BY sweep_at LIMIT 5 FOR UPDATE SKIP LOCKED
-       )) RETURNING id`,
+         ORDER BY sweep_at LIMIT 1 FOR UPDATE SKIP LOCKED
+       ) RETURNING id`,
     );
-    await Promise.all(rows.map(({ id }) => syncOrWarn(id, signal)));
     if (rows.length === 0) await sleep(1_000, undefined, { signal });
+    else await syncOrWarn(rows[0].id, signal);
   }
 }
 
