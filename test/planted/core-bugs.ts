@@ -13,6 +13,12 @@ export const CORE_BUGS: Readonly<Record<string, Edit & { readonly needs: readonl
     inStrings: 1,
     needs: ["test/stores/core/conformance/redis", "another owner"],
   },
+  "a lock is copied late although one of its voters is durable": {
+    file: "src/core/locker/endpoint/hedging",
+    find: "endpoints.every((each) => has(deferral.deferred, each.index) || isQuarantinedOnRestart(each))",
+    put: "endpoints.some((each) => !has(deferral.deferred, each.index) && isQuarantinedOnRestart(each))",
+    needs: ["test/unit/core/locker/endpoint/late-copy", "one of its voters is durable"],
+  },
   "an abort is ignored just as a later attempt wins": {
     file: "src/core/locker/wait/acquire",
     find: "await this.#giveBack(outcome.grant);",

@@ -2,27 +2,9 @@
 import { describe, expect, test } from "vitest";
 import { renewalAllowanceMs } from "../../../../../../src/core/protocol/deadlines.js";
 import type { FanOut } from "../../../../../../src/core/options/locker.js";
-import {
-  createStage,
-  startedClient,
-  startedStage,
-  type Client,
-  type ClientOptions,
-  type Stage,
-} from "../../stage.js";
+import { createStage, startedClient, startedStage, type Client, type Stage } from "../../stage.js";
+import { hedgingClient, holding } from "../hedging-client.js";
 import { tryWithDetails } from "../../../../../tools/try-with-details.js";
-
-const QUICK = { toMs: [1, 1], backMs: [1, 1] } as const;
-
-/** The first attempt of each second asks all backends. The attempts after this call don't. */
-async function hedgingClient(stage: Stage, options: ClientOptions): Promise<Client> {
-  const client = await startedClient(stage, options);
-  for (const link of client.links) link.setDelay(QUICK);
-  await stage.wait((await stage.wait(client.locker.acquire("(all)"))).release());
-  await stage.time.advance(50);
-  (client.heard as unknown[]).length = 0;
-  return client;
-}
 
 async function hedgingClients(stage: Stage, count: number): Promise<readonly Client[]> {
   const clients: Client[] = [];
@@ -281,32 +263,6 @@ describe("an attempt on nearby backends", () => {
 });
 
 describe("a lock that hasn't been copied yet", () => {
-  /** A client that has held "key" for 25 ms, and the first backend that has the lock. */
-  async function holding(stage: Stage, options: ClientOptions = {}) {
-    const client = await hedgingClient(stage, { fanOut: "auto", ttlMs: 5_000, ...options });
-    const lease = await stage.wait(client.locker.acquire("key"));
-    await stage.time.advance(25);
-    const owners = await stage.owners("key");
-    return { ...client, lease, copies: owners.filter(Boolean).length, voter: owners.findIndex(Boolean) };
-  }
-
-  test.for([
-    { restartGuard: "off", durable: false },
-    { restartGuard: "auto", durable: true },
-  ] as const)(
-    "is copied within 20 ms if no quarantine follows a restart: %o",
-    async ({ restartGuard, durable }) => {
-      const stage = createStage();
-      for (const backend of stage.memoryBackends)
-        Object.assign(backend, { capabilities: { ...backend.capabilities, durable } });
-      expect((await holding(stage, { restartGuard })).copies).toBe(3);
-    },
-  );
-
-  test("is copied within 20 ms if its lease is short", async () => {
-    expect((await holding(createStage(), { ttlMs: 4_999 })).copies).toBe(3);
-  });
-
   test.for(["kill", "hang", "restart"] as const)("outlasts a voter's %s while rivals wait", async (fault) => {
     const stage = createStage();
     const rivals = await hedgingClients(stage, 6);
