@@ -1,8 +1,10 @@
 /** The conditions of every write, on one server of each kind. A volatile Redis has conditions that a durable one lacks. */
-import { afterAll, beforeAll, describe } from "vitest";
+import { describe } from "vitest";
 import { describeWithServer } from "../tools/servers/needs.js";
 import { itChecksConditions } from "./every/conditions.js";
-import { chosenStores, start, type Running } from "./every/store.js";
+import { itReportsConflicts } from "./every/conflicts.js";
+import { testOnOwnServer } from "./every/scene.js";
+import { chosenStores } from "./every/store.js";
 
 const stores = await chosenStores();
 for (const store of stores) {
@@ -10,10 +12,10 @@ for (const store of stores) {
 
   const title = `${store.kind}: conditions${store.variant === undefined ? "" : `, ${store.variant}`}`;
   const define = (): void => {
-    let server: Running;
-    beforeAll(async () => void (server = await start(store)));
-    afterAll(() => server?.stop());
-    itChecksConditions(store, () => server);
+    const test = testOnOwnServer(store);
+    // For these stores, `core/conformance` does that.
+    if (store.isCore !== true) itReportsConflicts(test, store);
+    itChecksConditions(test, store);
   };
   if (store.server === undefined) describe(title, define);
   else await describeWithServer(store.server, title, define);

@@ -1,4 +1,4 @@
-/** Changes between a read and its write. The transaction compares everything that was read. */
+/** The races of etcd's leases. `../every/conflicts.ts` has the conditions of its transactions. */
 import type { Etcd3 } from "etcd3";
 import { expect, vi } from "vitest";
 import { etcd } from "../../../src/backends/etcd.js";
@@ -26,24 +26,6 @@ function beforeNextWrite(client: Etcd3, meanwhile: () => Promise<unknown>): void
 }
 
 await describeWithServer("etcd-3.5", "between a read and its write", () => {
-  test("a shorter extension does not shorten a longer one", async ({
-    server,
-    client,
-    session,
-    inService,
-  }) => {
-    const running = await server("etcd-3.5");
-    const other = await inService(running);
-    const token = await grant(other, "k", { ttlMs: 2_000 });
-    const opened = session(etcd(client(running)));
-    await opened.status();
-    const own = adaptersClient();
-    const extend = { key: "k", owner: ALICE, token, mayHeal: false };
-    beforeNextWrite(own, () => other.extend({ ...extend, ttlMs: 9_000 }));
-    expect((await opened.extend({ ...extend, ttlMs: 4_000 })).kind).toBe("extended");
-    expect((await opened.inspect("k")).lock?.remainingMs).toBeGreaterThan(5_000);
-  });
-
   test("expired leases of counters and job records are replaced, and the writes succeed", async ({
     server,
     client,

@@ -31,6 +31,8 @@ export interface Address {
 /** "deployment": the tests of `deployment.ts`, `format.ts` and `options.ts`, which need to run on only one variant of each kind. */
 export type List = "conformance" | "faults" | "waiting" | "recipes" | "example" | "deployment";
 
+export type Part = "lock" | "counter" | "metadata";
+
 export interface Store {
   /** Distinguishes stores of the same kind, for example by their client. */
   readonly variant?: string;
@@ -41,7 +43,7 @@ export interface Store {
   readonly start?: () => Promise<Running>;
   /** Which lists run in `test:rest`: all, or only "conformance". Default: none. The others run at night. */
   readonly runs?: "day" | "conformance by day";
-  /** `npm test` runs the core of its conformance suite. */
+  /** `npm test` runs the core of its conformance suite, and `conflicts.ts`. */
   readonly isCore?: boolean;
   /** Default: all lists. */
   readonly lists?: readonly List[];
@@ -57,6 +59,12 @@ export interface Store {
   readonly distrustsRestarts?: true;
   /** Makes the server evict a key's record, but not the metadata record. Missing if the store wouldn't notice that. */
   readonly evict?: (server: Running, place: string, key: string) => Promise<unknown>;
+  /** Deletes one part of what is stored, as an expiry or an operator would. Only for parts that the server keeps apart. */
+  readonly deletes?: Partial<
+    Record<Part, (server: Running, place: string, keys: readonly string[]) => Promise<unknown>>
+  >;
+  /** The lowest uptime that the server's own statistics allow. Only for a store that reports its uptime. */
+  readonly uptimeAtLeastMs?: (server: Running) => Promise<number>;
   /** Set if a swap compares its server with the origin of the read. */
   readonly comparesOrigin?: "for locks" | "for jobs too";
   /** False for a store without a clock, which takes proposals as they are. */

@@ -13,6 +13,16 @@ import {
   type OptionTable,
 } from "../every/option-table.js";
 
+async function ask(port: number, path: string, body: object): Promise<unknown> {
+  return (
+    await fetch(`http://127.0.0.1:${port}/v3/${path}`, { method: "POST", body: JSON.stringify(body) })
+  ).json();
+}
+
+function deleteAll(port: number, keys: readonly string[]): Promise<unknown> {
+  return ask(port, "kv/txn", { success: keys.map((key) => ({ request_delete_range: { key: btoa(key) } })) });
+}
+
 const newest: Store = {
   server: "etcd-3.5",
   runs: "conformance by day",
@@ -37,16 +47,25 @@ const newest: Store = {
     await client.delete().prefix(`${place}/`);
     client.close();
   },
+  deletes: {
+    lock: ({ port }, place, keys) =>
+      deleteAll(
+        port,
+        keys.map((key) => `${place}/l/${key}`),
+      ),
+    counter: ({ port }, place, keys) =>
+      deleteAll(
+        port,
+        keys.map((key) => `${place}/f/${key}`),
+      ),
+    metadata: ({ port }, place) => deleteAll(port, [`${place}/meta`]),
+  },
   expiries: {
     async leftMs({ port, place }, kind, name) {
-      const ask = async (path: string, body: object): Promise<unknown> =>
-        (
-          await fetch(`http://127.0.0.1:${port}/v3/${path}`, { method: "POST", body: JSON.stringify(body) })
-        ).json();
       const key = btoa(`${place}/${kind === "job" ? "j" : "f"}/${name}`);
-      const { kvs: [found] = [] } = (await ask("kv/range", { key })) as { kvs?: { lease?: string }[] };
+      const { kvs: [found] = [] } = (await ask(port, "kv/range", { key })) as { kvs?: { lease?: string }[] };
       if (found?.lease === undefined) return found === undefined ? 0 : Infinity;
-      const { TTL } = (await ask("lease/timetolive", { ID: found.lease })) as { TTL: string };
+      const { TTL } = (await ask(port, "lease/timetolive", { ID: found.lease })) as { TTL: string };
       return Number(TTL) * 1_000;
     },
     // A lock moves to a new lease, which lasts for whole seconds.

@@ -21,6 +21,11 @@ async function evict({ port }: Running, place: string, key: string): Promise<voi
   await ask("cache_memlimit 64");
 }
 
+function deleteAll(port: number, items: readonly string[]): Promise<unknown> {
+  const deletes = items.map((item) => `delete ${item}\r\n`).join("");
+  return textCall({ port, timeoutMs: 5_000, end: "MN\r\n" }, `${deletes}mn\r\n`);
+}
+
 const newest: Store = {
   server: "memcached-1.6.38",
   runs: "conformance by day",
@@ -30,6 +35,20 @@ const newest: Store = {
   // Its default, which the harness would otherwise replace by --disable-evictions.
   args: ["--memory-limit=64"],
   evict,
+  deletes: {
+    // The lock is in the same item.
+    counter: ({ port }, place, keys) =>
+      deleteAll(
+        port,
+        keys.map((key) => itemKeyOf(place, key)),
+      ),
+    metadata: ({ port }, place) => deleteAll(port, [`${place}:meta`]),
+  },
+  async uptimeAtLeastMs({ port }) {
+    const stats = await textCall({ port, timeoutMs: 5_000, end: "END\r\n" }, "stats\r\n");
+    // It starts counting at two seconds, and its first second may be cut short.
+    return (Number(/STAT uptime (\d+)/.exec(stats)?.[1]) - 3) * 1_000;
+  },
   expiries: {
     async leftMs({ port, place }, kind, name) {
       const key = kind === "job" ? `${place}:job:${name}` : itemKeyOf(place, name);

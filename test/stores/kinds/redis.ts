@@ -1,6 +1,7 @@
 /** Redis and Valkey, with every client. */
 import { Redis } from "ioredis";
 import { redis, type RedisBackendOptions } from "../../../src/backends/redis.js";
+import { metadataKey } from "../../../src/backends/redis/keys.js";
 import { startOneSentinel } from "../../tools/servers/redis-groups.js";
 import { respCall } from "../../tools/servers/resp-call.js";
 import { waitUntil } from "../../tools/servers/wait-until.js";
@@ -31,6 +32,10 @@ const expiries: NonNullable<Store["expiries"]> = {
   surplusMs: (kind, _, { maxValidityMs }) => (kind === "counter" ? maxValidityMs : 0),
 };
 
+function deleteAll(port: number, keys: readonly string[]): Promise<unknown> {
+  return respCall({ port, timeoutMs: 5_000 }, ["DEL", ...keys]);
+}
+
 function storeWith(client: ClientName, more: Omit<Store, "connect">): Store {
   const make = EVERY_CLIENT[client];
   return {
@@ -47,6 +52,19 @@ function storeWith(client: ClientName, more: Omit<Store, "connect">): Store {
       return redis(theirs);
     },
     expiries,
+    deletes: {
+      lock: ({ port }, place, keys) =>
+        deleteAll(
+          port,
+          keys.map((key) => `${place}:{:${key}}:l`),
+        ),
+      counter: ({ port }, place, keys) =>
+        deleteAll(
+          port,
+          keys.map((key) => `${place}:{:${key}}:f`),
+        ),
+      metadata: ({ port }, place) => deleteAll(port, [metadataKey(place)]),
+    },
     urlEndings: ["", "/3", "?db=4"],
     async login({ port }, after) {
       const admin = (...args: readonly string[]): Promise<unknown> =>
@@ -94,6 +112,11 @@ export const stores: readonly Store[] = [
     distrustsRestarts: true,
     comparesOrigin: "for locks",
     evict,
+    async uptimeAtLeastMs({ port }) {
+      const info = String(await respCall({ port, timeoutMs: 5_000 }, ["INFO", "server"]));
+      // Its first second may be cut short.
+      return (Number(/uptime_in_seconds:(\d+)/.exec(info)?.[1]) - 1) * 1_000;
+    },
     connect({ host, port, place, connectTimeoutMs }, after) {
       const { client, close } = EVERY_CLIENT["ioredis 6"]({ host, port }, connectTimeoutMs);
       after(close);
