@@ -1,7 +1,7 @@
 /** What a real etcd refuses when it is full. */
 import { expect } from "vitest";
 import { etcd } from "../../../src/backends/etcd.js";
-import { acquire, ALICE, eventually, expectFault, grant } from "../../tools/kit.js";
+import { acquire, ALICE, BOB, eventually, expectFault, grant } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import type { EtcdName } from "../../tools/servers/start-etcd.js";
 import { looking, test, TTL_MS } from "./kit.js";
@@ -21,6 +21,11 @@ export async function describeFaults(name: EtcdName): Promise<void> {
       const session = await inService(running);
       await grant(session, "k", MORE);
       await grant(session, "kept", MORE);
+      const operator = openSession(etcd(client(running)));
+      // The session remembers the version of this lock, and will release it without a read.
+      await grant(session, "taken", MORE);
+      await operator.forceRelease("taken");
+      await grant(operator, "taken", { ...MORE, owner: BOB });
       const filler = looking(running);
       after(() => filler.close());
       await eventually("the quota is used up", async () =>
@@ -39,7 +44,7 @@ export async function describeFaults(name: EtcdName): Promise<void> {
       );
       expect(await session.release("k", ALICE)).toBe("released");
       expect((await session.inspect("k")).lock).toBeUndefined();
-      const operator = openSession(etcd(client(running)));
+      expect(await session.release("taken", ALICE)).toBe("not-owner");
       expect((await operator.inspect("kept")).lock?.owner).toBe(ALICE);
       expect(await operator.forceRelease("kept")).toBe(true);
       const { findings } = await session.checkHealth();

@@ -76,6 +76,37 @@ await describeWithServer("etcd-3.5", "between a read and its write", () => {
     expect(status.identity.membership).toBe(ours);
     if (status.kind !== "quarantined") expect.fail("the quarantine is over");
     expect(status.quarantineMs - status.remainingMs).toBeLessThan(DEPLOYMENT.quarantineMs);
+    expect(status.remainingMs).toBeGreaterThan(500_000);
+  });
+
+  test("a new incarnation doesn't inherit the age of a quarantine that is still running", async ({
+    server,
+    client,
+    session,
+  }) => {
+    const running = await server("etcd-3.5");
+    await session(etcd(client(running)), { quarantineMs: 600_000 }).status();
+
+    const opened = session(etcd(client(running)), { quarantineMs: 300_000 });
+    await opened.quarantine();
+    expect(await opened.status()).toMatchObject({ kind: "quarantined", quarantineMs: 300_000 });
+  });
+
+  test("the metadata record isn't replaced if its quarantine has expired since the read", async ({
+    server,
+    client,
+    session,
+    after,
+  }) => {
+    const running = await server("etcd-3.5");
+    const backend = etcd(client(running));
+    await session(backend).status();
+    const store = backend.open(DEPLOYMENT);
+    after(() => store.close());
+    const { metadata, origin } = await store.read("lock", [], READ);
+
+    await client(running).delete().key("ql/quarantine");
+    expect(await store.swapMetadata(metadata?.value ?? "", metadata?.version, origin)).toBe("conflict");
   });
 
   test("a metadata record that was deleted during its quarantine is written again", async ({

@@ -312,6 +312,17 @@ function itChecksMetadata(test: Test, kind: StoreOfKind): void {
     expect((await store.read("lock", [], TO_INSPECT)).metadata?.value).toBe(newer?.value);
   });
 
+  test.runIf(kind.deletes?.metadata)(
+    "the metadata record isn't replaced if it has been deleted",
+    async ({ scene }) => {
+      const { metadata, origin } = await scene.store.read("lock", [], TO_INSPECT);
+      await deleting("metadata").make(scene, []);
+      expect(await scene.store.swapMetadata(metadata?.value ?? "", metadata?.version, origin)).toBe(
+        "conflict",
+      );
+    },
+  );
+
   test("no version from before a data loss matches, although the same writes are repeated", async ({
     scene,
   }) => {

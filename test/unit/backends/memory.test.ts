@@ -1,9 +1,11 @@
-/** What the memory backend cleans up. The conformance suite tests its replies. */
+/** What the memory backend cleans up, and when its fast path declines. The conformance suite tests its replies. */
 import { expect, test, vi } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
 import { EMPTY_RECORD, type LockRecord } from "../../../src/core/protocol/lock-record.js";
 import type { Store } from "../../../src/core/store/store.js";
 import { readKey, swapKey } from "../../../src/testing/conformance/one-record.js";
+import { openSession } from "../../../src/core/store/session.js";
+import { ALICE, deploymentOf, grant, putInService } from "../../tools/kit.js";
 
 const READ = { mayLockForMs: undefined };
 const DEPLOYMENT = { clockSkewMs: 0 } as never;
@@ -35,4 +37,19 @@ test("a waiter is woken until its session has closed", async () => {
   wakeUps.close();
   await write(store, "b", { queue });
   expect(listener.mock.calls).toEqual([["7", 0]]);
+});
+
+test("the fast path casts no vote after a restart that has kept the metadata record", async () => {
+  const backend = memory();
+  const deployment = deploymentOf({ maxValidityMs: 20_000, clockSkewMs: 500 });
+  const [session, store] = [openSession(backend, deployment), backend.open(deployment)];
+  await putInService(session);
+  const token = await grant(session, "held");
+  const metadata = (await readKey(store, "held", READ)).metadata?.value ?? "";
+  await session.close();
+
+  backend.restart("kept");
+  const request = { owner: ALICE, ttlMs: 1_000, proposal: token, token, mayHeal: false };
+  expect(await store.fast?.acquire({ key: "free", ...request }, metadata)).toBeUndefined();
+  expect(await store.fast?.extend({ key: "held", ...request }, metadata)).toBeUndefined();
 });

@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import type { EtcdConnection } from "../../../../src/backends/etcd/connection.js";
 import { isMemberDown } from "../../../../src/backends/etcd/faults.js";
-import { Leases } from "../../../../src/backends/etcd/leases.js";
+import { Leases, NOW, secondsOf } from "../../../../src/backends/etcd/leases.js";
 import { JobLeases } from "../../../../src/backends/etcd/job-leases.js";
 import { TicketLease } from "../../../../src/backends/etcd/ticket-lease.js";
 import { fakeClock } from "../fake-clock.js";
@@ -20,7 +20,7 @@ test("counters get a new lease after a suspend, during which only the wall clock
   expect(await leases.forCounter(0)).toBe("2");
 });
 
-test.each([0, HOUR_MS, 30 * HOUR_MS])(
+test.each([0, HOUR_MS, 1.4 * HOUR_MS, 30 * HOUR_MS])(
   "a shared lease outlasts the retention of every counter whose lock has %i ms left",
   async (lockMs) => {
     const advance = fakeClock();
@@ -124,4 +124,25 @@ test.each([
   advance(ms);
   lease.keepAlive();
   expect(await lease.id()).toBe(id);
+});
+
+test("a TTL is rounded up to whole seconds", () => {
+  expect([0, 1_000, 1_001].map(secondsOf)).toEqual([1, 1, 2]);
+});
+
+test("a lease for which etcd reports 9 s has between 9 and 10 s left", async () => {
+  const leases = new Leases({ call: async () => ({ TTL: "9" }) } as unknown as EtcdConnection, HOUR_MS);
+  const endMs = await leases.endOf("1");
+  expect([endMs - NOW.atMostMs, endMs - NOW.atLeastMs]).toEqual([9_000, 10_000]);
+});
+
+test("job records get a new lease after a suspend", async () => {
+  let grants = 0;
+  const connection = { call: async () => ({ ID: String(++grants) }) } as unknown as EtcdConnection;
+  const leases = new JobLeases(new Leases(connection, HOUR_MS));
+  expect([await leases.lasting(HOUR_MS), await leases.lasting(HOUR_MS)]).toEqual(["1", "1"]);
+
+  const wallClock = vi.spyOn(Date, "now").mockReturnValue(Date.now() + HOUR_MS / 2);
+  onTestFinished(() => wallClock.mockRestore());
+  expect(await leases.lasting(HOUR_MS)).toBe("2");
 });
