@@ -1,7 +1,13 @@
 import { describe, expect, test } from "vitest";
-import { backoffMs, retryDelayMs } from "../../../../src/core/protocol/backoff.js";
+import {
+  backoffMs,
+  retryDelayMs,
+  fairnessPauseMs,
+  ticketMs,
+  type WaitState,
+} from "../../../../src/core/protocol/backoff.js";
 import { withoutSpares } from "../../../../src/core/protocol/quorum.js";
-import { countVote, startTally } from "../../../../src/core/protocol/tally.js";
+import { countVote, startTally, type Vote } from "../../../../src/core/protocol/tally.js";
 import { instant } from "../../../../src/core/protocol/time.js";
 
 const BOUNDS = { minDelayMs: 10, maxDelayMs: 250 };
@@ -87,4 +93,44 @@ test.for([
     isStandby: false,
   };
   expect(backoffMs({ ...BOUNDS, maxSlowPollMs: 1_250 }, tally, wait, 1 - 2 ** -53)).toBeCloseTo(expectedMs);
+});
+
+describe("a waiter's next attempt", () => {
+  const WAIT: WaitState = {
+    attempts: 10,
+    attemptMs: 0,
+    hasTicket: false,
+    expectsWakeUp: false,
+    holderAgeMs: 0,
+    isStandby: false,
+  };
+
+  /** With one backend, and half of the jitter. */
+  function delayMs(wait: Partial<WaitState>, vote: Vote = { kind: "held", remainingMs: undefined }): number {
+    const tally = countVote(startTally(withoutSpares(1, 1), instant(1)), 0, vote);
+    return backoffMs({ ...BOUNDS, maxSlowPollMs: 5_000 }, tally, { ...WAIT, ...wait }, 0.5);
+  }
+
+  test.each<[string, Partial<WaitState>, number]>([
+    ["backs off if no holder is known", {}, 130],
+    ["is rare if a wake-up is expected", { expectsWakeUp: true }, 1_000],
+    ["is rare for a standby behind a settled leader", { isStandby: true, holderAgeMs: 1_000 }, 931],
+    ["comes as usual for a standby behind a new leader", { isStandby: true, holderAgeMs: 999 }, 130],
+    ["comes as usual while the holder's pause fits the bounds", { holderAgeMs: 5_000 }, 130],
+    ["comes just within the pause that an old holder will make", { holderAgeMs: 8_000 }, 380],
+  ])("%s", (_, wait, expectedMs) => {
+    expect(delayMs(wait)).toBeCloseTo(expectedMs);
+  });
+
+  test("comes just after the holder's lock expires", () => {
+    expect(delayMs({}, { kind: "held", remainingMs: 20 })).toBe(25);
+  });
+});
+
+test("a host pauses for a twentieth of the time for which it has held a key, within limits", () => {
+  expect([0, 2_000, 60_000].map(fairnessPauseMs)).toEqual([50, 100, 980]);
+});
+
+test("a ticket outlasts the longest delay between two attempts", () => {
+  expect([ticketMs(BOUNDS), ticketMs({ ...BOUNDS, maxDelayMs: 5_000 })]).toEqual([1_500, 6_000]);
 });

@@ -3,6 +3,10 @@ import {
   timeLimitMs,
   MAX_RENEWAL_ALLOWANCE_MS,
   renewalAllowanceMs,
+  lateVoteMs,
+  maxAttemptMs,
+  retryWindowMs,
+  voteWindowMs,
 } from "../../../../src/core/protocol/deadlines.js";
 
 describe("the deadline of a request", () => {
@@ -18,4 +22,19 @@ test("the time limit is two seconds, or five on one durable server, but at most 
   const lists = [[volatile], [durable], [durable, durable, durable]];
   expect(lists.map((listed) => timeLimitMs(listed, 30_000))).toEqual([2_000, 5_000, 2_000]);
   expect(lists.map((listed) => timeLimitMs(listed, 1_000))).toEqual([500, 500, 500]);
+});
+
+test("an attempt and its retries take at most half of the longest validity", () => {
+  expect([1_000, 30_000].map(maxAttemptMs)).toEqual([500, 2_000]);
+  expect([1_000, 30_000].map(retryWindowMs)).toEqual([500, 5_000]);
+});
+
+test.each([
+  ["one durable server", [true], true, 15_000],
+  ["one durable server, for a lease that isn't renewed,", [true], false, 6_000],
+  ["one volatile server", [false], true, 2_000],
+  ["two durable servers", [true, true], true, 2_000],
+])("a vote on %s counts for a limited time", (_, durables, isRenewed, windowMs) => {
+  const listed = durables.map((durable) => ({ capabilities: { durable } }));
+  expect(voteWindowMs(2_000, lateVoteMs(listed, { ttlMs: 30_000, isRenewed }))).toBe(windowMs);
 });

@@ -3,6 +3,7 @@ import {
   extendedUntil,
   extensionVerdict,
   mayHeal,
+  mayHealUnconfirmed,
   type Extension,
   type ExtendVote,
 } from "../../../../src/core/protocol/extension.js";
@@ -92,4 +93,23 @@ describe("the right to heal", () => {
     expect(mayHeal(confirmed(300), "x", now)).toBe(true);
     expect(mayHeal(confirmed(301), undefined, now)).toBe(true);
   });
+});
+
+test.each<[string, (ExtendVote | undefined)[], string]>([
+  ["can't be revoked by the spares", ["extended", "not-owner", "not-owner"], "failed"],
+  ["waits for the member, although the spares have failed", [undefined, "fault", "fault"], "pending"],
+  ["waits for a spare", ["extended", undefined, "fault"], "pending"],
+  ["succeeds with one spare", ["extended", "extended", "fault"], "extended"],
+])("an extension on one member and two spares %s", (_, votes, expected) => {
+  const rule = { quorum: 1, listMajority: 2, isSpare: [false, true, true] };
+  expect(extensionVerdict({ rule, size: 1, ...ENDS, votes }, BEFORE)).toBe(expected);
+});
+
+test.each([
+  ["has restarted", true, { isQuarantined: true, lacksLock: false, isElsewhere: false }],
+  ["was skipped", true, { isQuarantined: false, lacksLock: true, isElsewhere: true }],
+  ["lacks it like all others", false, { isQuarantined: false, lacksLock: true, isElsewhere: false }],
+  ["had it last time", false, { isQuarantined: false, lacksLock: false, isElsewhere: true }],
+])("the renewal worker may recreate the lock on a backend that %s: %s", (_, may, backend) => {
+  expect(mayHealUnconfirmed(backend)).toBe(may);
 });

@@ -9,6 +9,8 @@ import {
   reservedNow,
   SHORT_MS,
   withoutTicket,
+  MAX_RESERVED_MS,
+  waitingNow,
   type StoredQueue,
 } from "../../../../src/core/protocol/key-queue.js";
 import {
@@ -253,4 +255,31 @@ describe("a key with a wait queue", () => {
     expect(leaveKey(kept({ queue }), "c", NOW).next).toBeUndefined();
     expect(leaveKey(undefined, "c", NOW).next).toBeUndefined();
   });
+});
+
+test("a reservation from before the clock was set back doesn't count", () => {
+  const latest = NOW.now.atMostMs + MAX_RESERVED_MS;
+  expect(reservedNow(reservedFor("a", latest), NOW.now)?.id).toBe("a");
+  expect(reservedNow(reservedFor("a", latest + 1), NOW.now)).toBeUndefined();
+});
+
+test("only unexpired tickets count as waiting", () => {
+  expect(waitingNow(lineOf(GONE, A, B), NOW.now)).toEqual({ tickets: 2, since: A.since });
+  expect(waitingNow(undefined, NOW.now)).toBeUndefined();
+});
+
+test("the id breaks a tie, whichever ticket arrives first", () => {
+  for (const [first, second] of ["ab", "ba"]) {
+    const queue = withTicket(
+      lineOf({ ...A, id: String(first) }),
+      { id: String(second), since: A.since, waitsMs: 500 },
+      NOW.now,
+    );
+    expect(queue?.waiting.map(({ id }) => id)).toEqual(["a", "b"]);
+  }
+});
+
+test("a waiter leaves even if that can't be written", () => {
+  const record = { lock: undefined, counter: 1n, retainUntil: 9_000, queue: lineOf(A) };
+  expect(leaveKey(record, "a", NOW).isBestEffort).toBe(true);
 });

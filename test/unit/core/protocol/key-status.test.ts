@@ -1,7 +1,8 @@
 import { fc } from "../../../tools/fast-check.js";
 import { describe, expect, test } from "vitest";
 import { keyStatus, type KeySighting } from "../../../../src/core/protocol/key-status.js";
-import { withoutSpares } from "../../../../src/core/protocol/quorum.js";
+import { withoutSpares, majority } from "../../../../src/core/protocol/quorum.js";
+import { lockOf, sightingOf } from "./sightings.js";
 
 const counter = fc.bigInt({ min: 0n, max: 9n });
 const sighting: fc.Arbitrary<KeySighting> = fc.oneof(
@@ -64,4 +65,44 @@ describe("the survey of a key", () => {
       { numRuns: 2_000 },
     );
   });
+});
+
+test.each([
+  ["...", "free", [undefined, undefined, undefined]],
+  ["a..", "orphan", ["orphan", undefined, undefined]],
+  ["ab.", "contended", ["rival", "rival", undefined]],
+  ["aab", "held", ["holder", "holder", "orphan"]],
+  ["a?.", "unknown", ["possible-holder", undefined, undefined]],
+  ["aab?.", "unknown", ["possible-holder", "possible-holder", "orphan", undefined, undefined]],
+])("the key %s is %s", (letters, state, roles) => {
+  const rule = withoutSpares(letters.length, majority(letters.length));
+  expect(keyStatus(letters.split("").map(sightingOf), rule)).toMatchObject({ state, roles });
+});
+
+test.each([
+  ["a lock on the member is held", "a..", "held"],
+  ["a silent member may have a holder", "?..", "unknown"],
+  ["a lock on one spare is an orphan", ".a.", "orphan"],
+  ["a lock on both spares may be another membership's", ".aa", "unknown"],
+])("with one member and two spares, %s", (_, letters, state) => {
+  const rule = { quorum: 1, listMajority: 2, isSpare: [false, true, true] };
+  expect(keyStatus(letters.split("").map(sightingOf), rule).state).toBe(state);
+});
+
+test("an unlisted member doesn't count towards the majority of the list", () => {
+  const rule = { quorum: 2, listMajority: 2, isSpare: [false, false, true] };
+  expect(keyStatus("..a?".split("").map(sightingOf), rule).state).toBe("orphan");
+});
+
+test("only the holder is reported as one, even if a majority of the list has another owner", () => {
+  const rule = { quorum: 1, listMajority: 2, isSpare: [false, true, true] };
+  expect(keyStatus("abb".split("").map(sightingOf), rule).roles).toEqual(["holder", "orphan", "orphan"]);
+});
+
+test.each([
+  ["held", [lockOf(4n, 4n, 10), lockOf(3n, 5n, 30), lockOf(5n, 5n, 20)], 5n, 20],
+  ["held after its counters were raised", [lockOf(5n, 9n, 10), lockOf(5n, 9n, 30)], undefined, 10],
+  ["orphaned", [lockOf(5n, 5n, 10)], undefined, 10],
+])("a key that is %s has the token and the time that a quorum stores", (_, seen, token, remainingMs) => {
+  expect(keyStatus(seen, withoutSpares(3, 2))).toMatchObject({ token, remainingMs });
 });

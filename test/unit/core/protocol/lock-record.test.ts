@@ -204,3 +204,43 @@ describe("a counter that is ahead of the wall clock", () => {
     }
   });
 });
+
+describe("a lock from before the clock was set back", () => {
+  const request = { owner: "b", ttlMs: 100, proposal: 1n };
+  const context = { ...NOW, maxLockMs: 200 };
+  const lockedBy = (owner: string): LockRecord => ({
+    ...LIVE,
+    lock: { owner, fence: 7n, expiresAt: 99_000 },
+  });
+
+  test.each([
+    ["a", 1_210],
+    ["a~5000", 6_210],
+  ])("is shortened to the longest time that the owner %s can have left", (owner, expiresAt) => {
+    expect(acquireKey(lockedBy(owner), request, context)).toEqual({
+      answer: { kind: "held", remainingMs: expiresAt - 1_000, holderFence: 7n },
+      next: { ...LIVE, lock: { owner, fence: 7n, expiresAt } },
+      isBestEffort: true,
+    });
+  });
+
+  test("is shortened in the same write that adds the waiter", () => {
+    const ticket = { id: "1", since: 1n, waitsMs: 500 };
+    expect(acquireKey(lockedBy("a"), { ...request, ticket }, context).next).toMatchObject({
+      lock: { expiresAt: 1_210 },
+      queue: { waiting: [{ id: "1" }] },
+    });
+  });
+});
+
+test.each([
+  [true, true, "recreated"],
+  [true, false, "quarantined"],
+  [false, true, "quarantined"],
+])(
+  "in a quarantine, an extension with mayHeal %s and mayRestoreLocks %s is answered with %s",
+  (mayHeal, mayRestoreLocks, answer) => {
+    const request = { owner: "a", ttlMs: 100, token: 9n, quarantined: true, mayHeal, mayRestoreLocks };
+    expect(extendKey(FREE, request, NOW).answer).toBe(answer);
+  },
+);

@@ -1,14 +1,7 @@
 import { expect, test } from "vitest";
-import type { KeySighting } from "../../../../src/core/protocol/key-status.js";
 import { lockVerdict } from "../../../../src/core/protocol/lock-verdict.js";
 import { majority, withoutSpares } from "../../../../src/core/protocol/quorum.js";
-
-/** One letter per backend: an owner, "." for no lock, "q" for no lock in quarantine, and "?" for no reply. */
-function sightingOf(letter: string): KeySighting {
-  if (letter === "?") return { kind: "fault" };
-  if (letter === "." || letter === "q") return { kind: "free", counter: 0n, doubtful: letter === "q" };
-  return { kind: "locked", owner: letter, fence: 1n, counter: 1n, remainingMs: 100, doubtful: false };
-}
+import { lockOf, sightingOf } from "./sightings.js";
 
 test.each([
   ["aa?", "held"],
@@ -25,4 +18,19 @@ test.each([
 ])("%s is %s", (letters, kind) => {
   const rule = withoutSpares(letters.length, majority(letters.length));
   expect(lockVerdict(letters.split("").map(sightingOf), rule).kind).toBe(kind);
+});
+
+test("a holder is reported with its token, and with the time for which a quorum keeps its lock", () => {
+  expect(lockVerdict([lockOf(4n, 5n, 30), lockOf(5n, 5n, 20)], withoutSpares(2, 2))).toEqual({
+    kind: "held",
+    holder: { owner: "a", token: 5n, fence: 5n, remainingMs: 20 },
+  });
+});
+
+test("each presumed holder is reported once", () => {
+  const holderOf = (owner: string) => ({ owner, token: undefined, fence: 1n, remainingMs: 100 });
+  expect(lockVerdict("aab??".split("").map(sightingOf), withoutSpares(5, 3))).toEqual({
+    kind: "presumed",
+    holders: [holderOf("a"), holderOf("b")],
+  });
 });

@@ -14,6 +14,12 @@ import {
   durabilityOf,
   parseMetadata,
   quarantineLeftMs,
+  hasNewerFormat,
+  isAfterEviction,
+  longestAttemptMs,
+  mayRestoreLocks,
+  withMembershipChangeDated,
+  withSinceNotInFuture,
   type Metadata,
   type MetadataExpectation,
 } from "../../../../src/core/protocol/metadata.js";
@@ -308,4 +314,142 @@ test("a record from before a data loss vouches for no time", () => {
   const found = metadataOf(undefined, EXPECTED, FRESH);
   expect(intactForMs(found, EXPECTED, 1_005)).toBe(1_000);
   expect(intactForMs(found, { ...EXPECTED, origin: "run2.hist2" }, 1_005)).toBe(0);
+});
+
+const [FIRST_STEP, SECOND_STEP, OTHER_DEPLOYMENT] = ["n/2.0/a/a/1", "n/3.x/a/a/1", "m/2.0/a/a/1"];
+const IN_SERVICE: Metadata = {
+  ...FIGURES,
+  ...NO_MEMBERSHIP,
+  incarnation: "v.run1.hist1.0.id",
+  quarantinedUntil: 0,
+};
+
+test("the length of a quarantine is stored, rounded down", () => {
+  expect(parseMetadata(formatMetadata({ ...IN_SERVICE, quarantineMs: 62_000.9 }))?.quarantineMs).toBe(62_000);
+});
+
+test.each([
+  ["ql1 v.id 1 0 - - 0 0", false],
+  [`ql1 v.id 1 0 ${FIRST_STEP} ${SECOND_STEP} 0 0`, false],
+  ["ql1 v.id 1 0 ? - 0 0", false],
+  ["ql1 garbage", false],
+  ["not ql2 either", false],
+  ["ql12 anything", true],
+  ["ql1 x.id 1 0 - - 0 0", true],
+  ["ql1 v.id 1 0 unknown - 0 0", true],
+  ["ql1 v.id 1 0 ? unknown 0 0", true],
+  ["ql1 v.id 1 0 n/2.0/a/a.b/1 - 0 0", true],
+])("the record %j is from a newer version: %s", (text, isNewer) => {
+  expect(hasNewerFormat(text)).toBe(isNewer);
+});
+
+describe("after a data loss, the record", () => {
+  const EVICTED = { ...EXPECTED, losses: 1, hasEvicted: true };
+
+  test("blames an eviction only if the process is the same", () => {
+    const blames = (found: Metadata | undefined) =>
+      isAfterEviction(metadataOf(found, EVICTED, FRESH).incarnation);
+    const ofEarlierProcess = { ...IN_SERVICE, incarnation: "v.run0.hist0.0.id" };
+    expect([IN_SERVICE, undefined, ofEarlierProcess].map(blames)).toEqual([true, true, false]);
+    expect(isAfterEviction(undefined)).toBe(false);
+  });
+
+  test("doesn't take a restart for one more eviction of the same quarantine", () => {
+    const found = { ...IN_SERVICE, incarnation: "v.run0.hist0.0.id", quarantinedUntil: 60_000 };
+    expect(metadataOf(found, EVICTED, FRESH).quarantinedUntil).toBe(63_000);
+  });
+
+  test("is quarantined if it is missing, even on a server with a predecessor", () => {
+    expect(metadataOf(undefined, { ...EXPECTED, predecessor: "run0" }, FRESH).quarantinedUntil).toBe(63_000);
+  });
+
+  test.each([
+    ["the deployment that the server stored", 0, "n"],
+    ["the deployment from before a quarantine that is still running", 2_000, "earlier"],
+  ])("remembers %s", (_, quarantinedUntil, deploymentId) => {
+    const found = { ...IN_SERVICE, membership: FIRST_STEP, deploymentBefore: "earlier", quarantinedUntil };
+    expect(metadataOf(found, { ...EXPECTED, origin: "run2" }, FRESH).deploymentBefore).toBe(deploymentId);
+  });
+});
+
+test.each([
+  ["stays if the membership does", FIRST_STEP, FIRST_STEP, 5, 5],
+  ["stays without a membership", FIRST_STEP, undefined, 5, 5],
+  ["stays for the first membership of a new server", undefined, FIRST_STEP, 0, 0],
+  ["is one quarantine ago for a server that rejoins", undefined, FIRST_STEP, 5, 900],
+  ["is one quarantine ago after a step", FIRST_STEP, SECOND_STEP, 5, 900],
+  ["never goes back", FIRST_STEP, SECOND_STEP, 950, 950],
+  ["is now after a switch to another deployment", FIRST_STEP, OTHER_DEPLOYMENT, 5, 1_000],
+])("the time since which no job run was missed %s", (_, before, next, since, expected) => {
+  const storing = (membership: string | undefined): Metadata => ({ ...IN_SERVICE, membership, since });
+  const dated = withMembershipChangeDated(storing(before), storing(next), {
+    wallMs: 1_000,
+    quarantineMs: 100,
+  });
+  expect(dated).toEqual({ ...storing(next), since: expected });
+});
+
+test("that time is corrected if it lies more than a quarantine in the future", () => {
+  const corrected = (since: number): number =>
+    withSinceNotInFuture({ ...IN_SERVICE, since }, 1_000, 100).since;
+  expect([1_100, 1_101].map(corrected)).toEqual([1_100, 1_000]);
+});
+
+test("an operator ends the quarantine of a server that stores a membership", () => {
+  const metadata = { ...IN_SERVICE, membership: FIRST_STEP, quarantinedUntil: 9 };
+  expect(metadataBootstrapped(metadata, metadata.incarnation)).toEqual({ ...metadata, quarantinedUntil: 0 });
+});
+
+describe("a server that gets a membership", () => {
+  const FORCED = INSTALL.incoming;
+  const install = (
+    before: Partial<Metadata>,
+    options: Partial<Parameters<typeof metadataAfterInstall>[2]>,
+  ) => {
+    const metadata = { ...IN_SERVICE, ...before };
+    return metadataAfterInstall(metadata, metadata.incarnation, { ...INSTALL, ...options });
+  };
+
+  test.each<[string, Partial<Metadata>, Parameters<typeof install>[1], number]>([
+    ["votes at once", {}, { incoming: FIRST_STEP }, 0],
+    [
+      "serves the rest of another server's quarantine",
+      {},
+      { incoming: FIRST_STEP, quarantineAgeMs: 1_000 },
+      8_000,
+    ],
+    ["serves a whole quarantine if it joins by force", {}, { incoming: FORCED }, 9_000],
+    [
+      "serves none for the next step of a forced deployment",
+      { membership: FORCED },
+      { incoming: "new/1000000001.x/a/a/1" },
+      0,
+    ],
+    ["serves none if the restart guard is off", { incarnation: "o.id" }, { incoming: FORCED }, 0],
+  ])("%s", (_, before, options, quarantinedUntil) => {
+    expect(install(before, options)).toMatchObject({ membership: options.incoming, quarantinedUntil });
+  });
+
+  test("keeps the length of a quarantine that ends just as late", () => {
+    expect(install({ quarantinedUntil: 9_000, quarantineMs: 500 }, {})?.quarantineMs).toBe(500);
+  });
+
+  test("records that its quarantine is the startup wait", () => {
+    expect(install({}, { isStartup: true })?.isStartup).toBe(true);
+  });
+});
+
+test("an incomplete update only registers its ballot, and a known ballot isn't written again", () => {
+  for (const part of [{ expected: IN_SERVICE }, { next: IN_SERVICE }])
+    expect(metadataAfterUpdate(IN_SERVICE, { ballot: 0n, ...part })).toEqual({
+      result: "promised",
+      next: undefined,
+    });
+});
+
+test("a quarantined server restores locks once every attempt from before its restart is over", () => {
+  expect(longestAttemptMs(60_000)).toBe(2_447);
+  const mayAfter = (ageMs: number) =>
+    mayRestoreLocks({ quarantineMs: 9_000, remainingMs: 9_000 - ageMs }, FIGURES);
+  expect([2_446, 2_447].map(mayAfter)).toEqual([false, true]);
 });

@@ -1,6 +1,16 @@
 import { fc } from "../../../tools/fast-check.js";
 import { describe, expect, test } from "vitest";
-import { isReadable, labelOf, ownerSuffix, secretOf } from "../../../../src/core/protocol/owner.js";
+import {
+  isReadable,
+  labelOf,
+  ownerSuffix,
+  secretOf,
+  isLongLock,
+  isWriter,
+  longestExtensionMs,
+  longTtlMark,
+  writerSuffix,
+} from "../../../../src/core/protocol/owner.js";
 
 const SECRET = "0123456789abcdef0123456789abcdef";
 
@@ -31,4 +41,25 @@ describe("the text of an owner", () => {
     expect(labelOf(owner)).toBeUndefined();
     expect(secretOf(owner)).toBe(SECRET);
   });
+});
+
+test.each([
+  [30_000, false, 30_000],
+  [30_001, true, 30_001],
+  [500, false, 30_000],
+])(
+  "the owner of a lock of %i ms shows a long lock: %s, and may be extended to %i ms",
+  (ttlMs, isLong, longestMs) => {
+    const owner = SECRET + longTtlMark(ttlMs, 30_000) + ownerSuffix("a label with ~99999");
+    expect([isLongLock(owner), longestExtensionMs(owner, 30_000)]).toEqual([isLong, longestMs]);
+  },
+);
+
+test("the owner of an ordinary lock has no mark", () => {
+  expect(longTtlMark(30_000, 30_000)).toBe("");
+});
+
+test("only a writer's owner has the writer's mark, whatever the label", () => {
+  const suffix = ownerSuffix("hello!");
+  expect([suffix, writerSuffix(suffix)].map((each) => isWriter(SECRET + each))).toEqual([false, true]);
 });

@@ -44,3 +44,15 @@ describe("a lease whose quorum depends on a backend with slow failovers", () => 
     }
   });
 });
+
+test.each([
+  [2_700, 300],
+  [2_701, 1_000],
+])(
+  "to outlast a failover of %i ms, a lease of 3 s is extended after %i ms, unless that is hopeless",
+  (failoverMs, delayMs) => {
+    expect(renewalDelayMs({ remainingMs: 3_000, validityMs: 3_000, failures: 0, failoverMs }, 0)).toBeCloseTo(
+      delayMs,
+    );
+  },
+);

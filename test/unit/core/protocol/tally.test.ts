@@ -12,11 +12,15 @@ import {
   startTally,
   toRelease,
   verdict,
+  votesStillCount,
+  withStanding,
   type Tally,
   type Vote,
+  type Electorate,
 } from "../../../../src/core/protocol/tally.js";
 import { instant } from "../../../../src/core/protocol/time.js";
 import { withoutSpares } from "../../../../src/core/protocol/quorum.js";
+import { initialMembership } from "../../../../src/core/protocol/membership.js";
 
 const granted = (fence: bigint): Vote => ({ kind: "granted", fence });
 const held = (remainingMs?: number): Vote => ({ kind: "held", remainingMs });
@@ -224,5 +228,56 @@ describe("a misuse", () => {
   test("is harmless where it can come from a late answer: a raise that was never sent", () => {
     const tally = roundOf(3, 2, granted(7n), granted(8n));
     expect(countRaise(tally, 0, "raised")).toBe(tally);
+  });
+});
+
+describe("with one member and two spares", () => {
+  const start = (): Tally => startTally({ quorum: 1, listMajority: 2, isSpare: [false, true, true] }, END);
+
+  test("a spare's grant completes the majority, but its fence doesn't set the token", () => {
+    const tally = countVote(countVote(start(), 1, granted(9n)), 0, granted(5n));
+    expect([tally.token, verdict(tally, BEFORE)]).toEqual([5n, "won"]);
+  });
+
+  test("a spare's refusal is no grant", () => {
+    expect(verdict(countVote(countVote(start(), 1, held()), 0, granted(5n)), BEFORE)).toBe("pending");
+  });
+
+  test("a backend can turn out to be a member, but only before it has voted", () => {
+    expect(withStanding(start(), 1, false).rule.isSpare).toEqual([false, false, true]);
+    expect(withStanding(countVote(start(), 1, granted(9n)), 1, false).rule).toEqual(start().rule);
+  });
+});
+
+test("the token stays fixed when a second quorum has granted", () => {
+  const rule = { quorum: 1, listMajority: 1, isSpare: [false, true] };
+  expect(countVote(countVote(startTally(rule, END), 0, granted(5n)), 1, granted(9n)).token).toBe(5n);
+});
+
+test("an attempt that had its quorum doesn't predict when the key is free", () => {
+  expect(freeInMs(roundOf(1, 1, granted(5n)))).toBeUndefined();
+});
+
+test("a backend that hasn't replied is presumed to be free after the given time", () => {
+  expect(freeInMs(roundOf(3, 2, held(10)), [0, 30, 20])).toBe(20);
+});
+
+describe("earlier votes", () => {
+  const membership = initialMembership("n", { ids: ["a", "b", "c"], quorum: 2 });
+  const electorate: Electorate = { membership, quorum: 2, possibleMembers: 3, twins: 0 };
+
+  test.each<[string, Partial<Electorate>]>([
+    ["the membership has changed", { membership: { ...membership, changeId: "y" } }],
+    ["the membership is no longer known", { membership: undefined }],
+    ["the quorum has grown", { quorum: 3 }],
+    ["too few members are left", { possibleMembers: 1 }],
+    ["two endpoints turn out to be one member", { twins: 0b11 }],
+  ])("don't count if %s", (_, change) => {
+    expect(votesStillCount(roundOf(3, 2), electorate, { ...electorate, ...change })).toBe(false);
+  });
+
+  test("survive the first membership, and the discovery of a spare", () => {
+    expect(votesStillCount(roundOf(3, 2), { ...electorate, membership: undefined }, electorate)).toBe(true);
+    expect(votesStillCount(roundOf(3, 2), electorate, { ...electorate, possibleMembers: 2 })).toBe(true);
   });
 });

@@ -7,6 +7,8 @@ import {
   mintFence,
   nextProposal,
   skewMicros,
+  clampToClock,
+  tokenIn,
 } from "../../../../src/core/protocol/token.js";
 
 describe("proposals", () => {
@@ -71,4 +73,19 @@ test.each([
   [60_001, undefined],
 ])("at 1000 ms, a token that is %i ms ahead of the clock was granted at %s", (aheadMs, expectedMs) => {
   expect(grantedAtMs(BigInt(1_000 + aheadMs) * 1000n, 1_000)).toBe(expectedMs);
+});
+
+test.each([0, 7, 123, Number(MAX_FENCE)])(
+  "the token %i is read from a number, a bigint or a text",
+  (token) => {
+    expect([token, BigInt(token), String(token)].map(tokenIn)).toEqual([token, token, token]);
+  },
+);
+
+test.for([-1, 1.5, MAX_FENCE + 1n, "", "07", " 7", "7 ", "1e3", null, [7]])("%o is no token", (value) => {
+  expect(tokenIn(value)).toBeUndefined();
+});
+
+test("a store without a clock takes a proposal as it is", () => {
+  expect(clampToClock(5n, undefined, 1n)).toBe(5n);
 });

@@ -1,5 +1,6 @@
 import { describe, expect, test } from "vitest";
-import { quarantineMs, validityMs, ttlMsFor } from "../../../../src/core/protocol/validity.js";
+import { quarantineMs, validityMs, ttlMsFor, lossInstant } from "../../../../src/core/protocol/validity.js";
+import { instant } from "../../../../src/core/protocol/time.js";
 
 describe("validity", () => {
   test("is the TTL, shortened by twice the drift, the early end and the grain", () => {
@@ -57,4 +58,8 @@ describe("the TTL for a validity", () => {
       }
     }
   });
+});
+
+test("a lease counts as lost 25 ms early, or by a tenth of a short validity", () => {
+  expect([30_000, 100].map((wholeMs) => lossInstant(instant(1_000), wholeMs))).toEqual([975, 990]);
 });
