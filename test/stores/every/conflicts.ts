@@ -76,13 +76,20 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
   release: { states: ["locked"], underMetadata: false, intent: TO_INSPECT, next: edited(released) },
 };
 
+/** `written` has the records of the old keys. */
+type Make = (
+  scene: Scene,
+  keys: readonly string[],
+  written?: ReadonlyMap<string, LockRecord>,
+) => Promise<unknown>;
+
 interface Change {
   /** A change of a record stops every write of that key. Any other only stops the writes that are `underMetadata`. */
   readonly of: "record" | "server";
   readonly states: readonly KeyState[];
   /** Default: every store. */
   readonly appliesTo?: (kind: StoreOfKind) => boolean;
-  readonly make?: (scene: Scene, keys: readonly string[]) => Promise<unknown>;
+  readonly make?: Make;
   /** For a change that no test can cause. It alters the read instead. */
   readonly pretend?: (seen: Seen) => Seen;
 }
@@ -92,7 +99,7 @@ const comparesEveryField = ({ kind }: StoreOfKind): boolean => kind !== "redis";
 
 const CHANGES: Readonly<Record<string, Change>> = {
   "a rival has locked the key": { of: "record", states: ANY, make: writing(lockedBy(BOB)) },
-  "only the counter has changed": { of: "record", states: ANY, make: writing(edited(raisedBy(5n))) },
+  "only the counter has changed": { of: "record", states: ANY, make: editing(raisedBy(5n)) },
   "only the owner has changed": { of: "record", states: ["locked"], make: editingLock({ owner: BOB }) },
   "only the fence has changed": {
     of: "record",
@@ -104,9 +111,9 @@ const CHANGES: Readonly<Record<string, Change>> = {
     of: "record",
     states: OLD,
     appliesTo: comparesEveryField,
-    make: writing(edited(prolonged)),
+    make: editing(prolonged),
   },
-  "the lock has been released": { of: "record", states: ["locked"], make: writing(edited(released)) },
+  "the lock has been released": { of: "record", states: ["locked"], make: editing(released) },
   "a lock has been recreated under the same counter": {
     of: "record",
     states: ["released"],
@@ -226,13 +233,19 @@ async function expectConflicts(scene: Scene, change: Change): Promise<void> {
   const { store } = scene;
   const trials = trialsOf(change);
   const namesIn = ({ keys, bystanders }: Trial): readonly string[] => [...bystanders, ...keys];
-  const namesOf = (state: KeyState) => trials.filter((each) => each.state === state).flatMap(namesIn);
-  await write(store, namesOf("locked"), lockedBy(ALICE));
-  await write(store, namesOf("released"), (seen, i) => released(lockedBy(ALICE)(seen, i)));
+  const written = new Map<string, LockRecord>();
+  for (const state of OLD) {
+    const keys = trials.filter((each) => each.state === state).flatMap(namesIn);
+    const records = await write(store, keys, (seen, i) => {
+      const record = lockedBy(ALICE)(seen, i);
+      return state === "locked" ? record : released(record);
+    });
+    for (const [i, record] of records.entries()) written.set(keys[i] ?? "", record);
+  }
 
   const reads = await Promise.all(trials.map((each) => readAll(store, namesIn(each), each.operation.intent)));
   const changed = trials.flatMap(({ keys }) => keys);
-  await change.make?.(scene, changed);
+  await change.make?.(scene, changed, written);
   const before = await contentsOf(store, changed);
 
   // One trial at a time, or a store that batches its writes would never get one alone.
@@ -349,10 +362,13 @@ function itChecksMetadata(test: Test, kind: StoreOfKind): void {
 
 // Changes
 
-/** A new key has no retention, and its record would be deleted at once. */
+/** An empty record gets a retention, or it would be deleted at once. */
+function recordOrEmpty({ key, now }: Seen): LockRecord {
+  return key?.value ?? { ...EMPTY_RECORD, retainUntil: Math.ceil(now.atMostMs) + RETENTION_MS };
+}
+
 function edited(edit: (record: LockRecord) => LockRecord): Next {
-  return ({ key, now }) =>
-    edit(key?.value ?? { ...EMPTY_RECORD, retainUntil: Math.ceil(now.atMostMs) + RETENTION_MS });
+  return (seen) => edit(recordOrEmpty(seen));
 }
 
 function extendedBy(ms: number): (record: LockRecord) => LockRecord {
@@ -363,15 +379,18 @@ function raisedBy(step: bigint): (record: LockRecord) => LockRecord {
   return (record) => ({ ...record, counter: record.counter + step });
 }
 
-function writing(next: Next): NonNullable<Change["make"]> {
+function writing(next: Next): Make {
   return ({ store }, keys) => write(store, keys, next);
 }
 
-function editingLock(fields: {
-  readonly owner?: string;
-  readonly fence?: bigint;
-}): NonNullable<Change["make"]> {
-  return writing(edited(({ lock, ...rest }) => ({ ...rest, lock: lock && { ...lock, ...fields } })));
+/** Starts from the record that was written. A read may only estimate its times, and writing those back would change them too. */
+function editing(edit: (record: LockRecord) => LockRecord): Make {
+  return ({ store }, keys, written) =>
+    write(store, keys, (seen, i) => edit(written?.get(keys[i] ?? "") ?? recordOrEmpty(seen)));
+}
+
+function editingLock(fields: { readonly owner?: string; readonly fence?: bigint }): Make {
+  return editing(({ lock, ...rest }) => ({ ...rest, lock: lock && { ...lock, ...fields } }));
 }
 
 function deleting(part: Part): Required<Pick<Change, "appliesTo" | "make">> {
