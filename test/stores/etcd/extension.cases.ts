@@ -1,8 +1,10 @@
 /** After an election, the remaining time that an etcd lease shows can't be trusted. So no extension relies on it. */
 import { expect } from "vitest";
-import { ALICE, eventually, grant } from "../../tools/kit.js";
+import { etcd } from "../../../src/backends/etcd.js";
+import { ALICE, eventually, grant, putInService } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import type { EtcdName } from "../../tools/servers/start-etcd.js";
+import { fakeClock } from "../../unit/backends/fake-clock.js";
 import { test } from "./kit.js";
 
 export async function describeExtensions(name: EtcdName): Promise<void> {
@@ -30,6 +32,20 @@ export async function describeExtensions(name: EtcdName): Promise<void> {
       expect(Number(grantedTTL)).toBeGreaterThan(3);
       expect(Number(grantedTTL)).toBeLessThanOrEqual(9);
       expect(await session.release("k", ALICE)).toBe("released");
+    });
+
+    test("by 58 s doesn't shorten a lock that has 58.5 s left", async ({ server, client, session: open }) => {
+      const running = await server(name);
+      const { kv, leaseClient } = client(running);
+      const session = open(etcd(client(running)), { maxValidityMs: 60_000 });
+      await putInService(session);
+      const advance = fakeClock();
+      const token = await grant(session, "k", { ttlMs: 59_000 });
+      advance(500);
+      await session.extend({ key: "k", owner: ALICE, token, ttlMs: 58_000, mayHeal: false });
+
+      const ID = (await kv.range({ key: Buffer.from("ql/l/k") })).kvs[0]?.lease ?? "";
+      expect((await leaseClient.leaseTimeToLive({ ID })).grantedTTL).toBe("59");
     });
 
     test("of a long lock rounds its remaining time down, so that confirmations don't prolong it", async ({
