@@ -340,8 +340,6 @@ function hasEnded(membership: Membership, endpoints: Endpoints, holdsLease: bool
  * A failed bootstrap takes no server from a deployment that was in use. Suppose A, B and C are wiped under a lease. The
  * holder repairs A, while a new client bootstraps B and C. That bootstrap can never complete without A. If it still
  * counted, each deployment would have ended the other, and no client would follow or repair either of them.
- *
- * @usedBySpec
  */
 export function isAbandoned(membership: Membership, endpoints: Endpoints): boolean {
   const isTaken = ({ reply }: EndpointState): boolean =>
