@@ -28,7 +28,8 @@ export const DRIVERS = {
   redis: {
     load: () => import("ioredis"),
     connect: ({ Redis }, url, { pipelining, commandTimeout }) =>
-      new Redis(url.href, { enableAutoPipelining: pipelining, commandTimeout }),
+      // A server that hangs fails the handshake. Failed commands reject by themselves.
+      new Redis(url.href, { enableAutoPipelining: pipelining, commandTimeout }).on("error", () => undefined),
   },
   postgres: {
     load: () => import("pg"),
