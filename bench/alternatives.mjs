@@ -1,7 +1,7 @@
 /**
- * The lock that the users of each store would pick instead of quorum-lock, tuned for speed: prepared statements,
- * persistent connections, and a connection for each concurrent lock. A lock that is not granted or not released
- * throws, so a broken alternative cannot look fast.
+ * The lock that the users of each store would pick instead of quorum-lock, tuned for speed: prepared
+ * statements, persistent connections, and a connection for each concurrent lock. A lock that is not granted
+ * or not released throws, so a broken alternative cannot look fast.
  */
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -17,7 +17,10 @@ import { promisify } from "node:util";
  * @property {number} atOnce how many cycles will run concurrently
  */
 
-/** Connects, and returns each alternative by name. @typedef {(url: URL, context: Context) => Promise<Record<string, Cycle>>} Open */
+/**
+ * Connects, and returns each alternative by name. @typedef {(url: URL, context: Context) =>
+ * Promise<Record<string, Cycle>>} Open
+ */
 
 const OWNER = "me";
 const TTL_SECONDS = 10;

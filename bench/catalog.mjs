@@ -1,4 +1,6 @@
-/** The cases, by name. Each is the function of that name in `cases/FILE.mjs`, and fills one table in the docs. */
+/**
+ * The cases, by name. Each is the function of that name in `cases/FILE.mjs`, and fills one table in the docs.
+ */
 export const CASES = {
   latency: { file: "latency", about: "what a free lock adds to a request, beside other libraries" },
   startup: { file: "latency", about: "the first lock and the memory of a new process" },

@@ -60,7 +60,9 @@ ${Object.entries(CASES)
 
 const TEXT = { type: "string" };
 const FLAG = { type: "boolean" };
-/** It takes one of these to put load on the user's servers. A variable that happens to be set isn't enough. */
+/**
+ * It takes one of these to put load on the user's servers. A variable that happens to be set isn't enough.
+ */
 const LOAD = {
   backend: { ...TEXT, multiple: true },
   duration: TEXT,

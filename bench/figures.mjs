@@ -1,16 +1,28 @@
 /** The figures in a table: medians, their spread, and ratios. */
 
-/** The median of several rounds. Its spread runs from their lower to their upper quartile. @typedef {{ median: number, low: number, high: number }} Summary */
+/**
+ * The median of several rounds. Its spread runs from their lower to their upper quartile. @typedef {{ median:
+ * number, low: number, high: number }} Summary
+ */
 /** @typedef {{ ratio: number, low: number, high: number }} Ratio */
 /** @typedef {string | number | null | Summary | Ratio} Cell */
 
-/** With five rounds or more, neither the best nor the worst one has any effect. @param {readonly number[]} rounds @returns {Summary} */
+/**
+ * With five rounds or more, neither the best nor the worst one has any effect.
+ * @param {readonly number[]} rounds
+ * @returns {Summary}
+ */
 export function summaryOf(rounds) {
   const at = (share) => rounded(quantile(rounds, share));
   return { median: at(0.5), low: at(0.25), high: at(0.75) };
 }
 
-/** Divides the figures as they are printed, so that a reader gets the same result. @param {Summary} a @param {Summary} b @returns {Ratio} */
+/**
+ * Divides the figures as they are printed, so that a reader gets the same result.
+ * @param {Summary} a
+ * @param {Summary} b
+ * @returns {Ratio}
+ */
 export function ratioOf(a, b) {
   return { ratio: rounded(a.median / b.median), low: rounded(a.low / b.high), high: rounded(a.high / b.low) };
 }

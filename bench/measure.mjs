@@ -7,13 +7,14 @@ import { performance } from "node:perf_hooks";
 import { median, quantile, ratioOf, summaryOf } from "./figures.mjs";
 
 /**
- * What a subject did in one turn. `times` are those of its cycles, in microseconds, and `failed` is a share of them.
+ * What a subject did in one turn. `times` are those of its cycles, in microseconds, and `failed` is a share
+ * of them.
  * @typedef {{ p50: number, times: number[], perSecond: number, failed: number }} Run
  */
 
 /**
- * Repeats a cycle for `ms`, with `atOnce` running concurrently. Each cycle gets a number that is unique in this
- * process. Rejects if a cycle fails, unless `mayFail` is set.
+ * Repeats a cycle for `ms`, with `atOnce` running concurrently. Each cycle gets a number that is unique in
+ * this process. Rejects if a cycle fails, unless `mayFail` is set.
  * @param {(number: number) => unknown} cycle @param {{ ms: number, atOnce?: number, mayFail?: boolean }} plan
  * @returns {Promise<Run>}
  */
@@ -41,8 +42,8 @@ export async function measure(cycle, { ms, atOnce = 1, mayFail = false }) {
 let next = 0;
 
 /**
- * Runs every subject once per round. The order is random, because a turn inherits warm caches and background work from the
- * previous one. An extra first round is discarded as a warm-up, unless `warmUp` is false.
+ * Runs every subject once per round. The order is random, because a turn inherits warm caches and background
+ * work from the previous one. An extra first round is discarded as a warm-up, unless `warmUp` is false.
  * @template {Record<string, number | number[]>} T
  * @param {Readonly<Record<string, (round: number) => Promise<T>>>} subjects
  * @param {{ rounds: number, warmUp?: boolean }} plan
@@ -66,7 +67,9 @@ export async function compare(subjects, { rounds, warmUp = true }) {
     /** The same with its spread, for the main figure of a row. */
     summary,
     ratio: (name, other, field) => ratioOf(summary(name, field), summary(other, field)),
-    /** A quantile of the times of all rounds together. In a single short turn, it would just be the maximum. */
+    /**
+     * A quantile of the times of all rounds together. In a single short turn, it would just be the maximum.
+     */
     tail: (name, share) => quantile(valuesOf(name, "times"), share),
   };
 }

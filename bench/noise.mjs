@@ -4,7 +4,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { median } from "./figures.mjs";
 
 export const NOISE_LIMITS = {
-  /** A median's upper quartile divided by its lower one. Beyond this, it would hide a typical difference between two locks. */
+  /**
+   * A median's upper quartile divided by its lower one. Beyond this, it would hide a typical difference
+   * between two locks.
+   */
   spread: 1.5,
   /** Among dozens of medians, a few are noisy by chance. Those are published, and their spread shows it. */
   noisyPercent: 25,
@@ -35,7 +38,10 @@ export function isNoisy(cell) {
   return isSummary(cell) && cell.high > NOISE_LIMITS.spread * cell.low;
 }
 
-/** How busy the CPUs are while we do nothing. The load average wouldn't do, because it remembers the previous case. */
+/**
+ * How busy the CPUs are while we do nothing. The load average wouldn't do, because it remembers the previous
+ * case.
+ */
 export async function measureBusyPercent() {
   const samples = [];
   while (samples.length < CPU_SAMPLES) {

@@ -1,11 +1,15 @@
 /**
- * Counts the round trips that an operation waits for, in any protocol. A request belongs to round n + 1 if it is sent
- * after a reply of round n has arrived. Dividing elapsed time by a delay would be simpler, but miscounts under load.
+ * Counts the round trips that an operation waits for, in any protocol. A request belongs to round n + 1 if it
+ * is sent after a reply of round n has arrived. Dividing elapsed time by a delay would be simpler, but
+ * miscounts under load.
  */
 import { once } from "node:events";
 import { connect, createServer } from "node:net";
 
-/** Long enough for a client to send all its parallel requests before the first reply, so that they share a round. */
+/**
+ * Long enough for a client to send all its parallel requests before the first reply, so that they share a
+ * round.
+ */
 const ROUND_TRIP_MS = 60;
 
 /**
@@ -32,7 +36,10 @@ export async function startRoundTripCounter(server, { startDetour, after }) {
     operation?.requests.push({ client, round: operation.answered + 1, sentAt: performance.now() });
   }
 
-  /** A reply cannot answer anything that was sent less than a round trip ago, such as the ack of an HTTP/2 ping. */
+  /**
+   * A reply cannot answer anything that was sent less than a round trip ago, such as the ack of an HTTP/2
+   * ping.
+   */
   function recordReply(client) {
     const latestSentAt = performance.now() - ROUND_TRIP_MS;
     const request = operation?.requests.findLast(

@@ -46,7 +46,10 @@ export async function runCases({ names, quick, save }) {
   } else await saveResult(name, result);
 }
 
-/** Servers and workers end with this process. Unlike death by a signal, an exit also runs the "exit" listeners. */
+/**
+ * Servers and workers end with this process. Unlike death by a signal, an exit also runs the "exit"
+ * listeners.
+ */
 function exitOnSignals() {
   for (const name of STOP_SIGNALS) process.on(name, () => process.exit(130));
 }

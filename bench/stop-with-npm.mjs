@@ -1,6 +1,6 @@
 /**
- * npm runs a script through a shell, which may stay between npm and us, as dash does. SIGTERM to npm then ends only
- * that shell, and SIGHUP ends only npm. Either would leave the load running.
+ * npm runs a script through a shell, which may stay between npm and us, as dash does. SIGTERM to npm then
+ * ends only that shell, and SIGHUP ends only npm. Either would leave the load running.
  */
 import { readFileSync } from "node:fs";
 

@@ -127,7 +127,8 @@ export async function counted(servers) {
   };
   return {
     requests: sum("cmdstat_evalsha:calls="),
-    // Without the reads that our INFO commands cause: one for the command, and one when its connection closes.
+    // Without the reads that our INFO commands cause: one for the command, and one when its connection
+    // closes.
     reads: sum("total_reads_processed:") - sum("cmdstat_info:calls=") - sum("total_connections_received:"),
     bytes: sum("total_net_input_bytes:") + sum("total_net_output_bytes:"),
     cpu: (sum("used_cpu_user:") + sum("used_cpu_sys:")) * 1e6,

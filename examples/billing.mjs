@@ -46,14 +46,16 @@ async function billEveryone({ scheduledAt, attempt, lease, signal }) {
   const period = periodOf(scheduledAt);
   const unbilled = await findUnbilled(period);
 
-  // A failed request may still have charged its customer. So when several new customers fail in a row, assume an
-  // outage, and leave the rest untouched. The limit grows slowly, from 4 to 10, in case only those customers fail.
+  // A failed request may still have charged its customer. So when several new customers fail in a row, assume
+  // an outage, and leave the rest untouched. The limit grows slowly, from 4 to 10, in case only those
+  // customers fail.
   const maxFailuresInARow = 4 + Math.floor(Math.log2(attempt));
   let failuresInARow = unbilled.filter((customer) => customer.failed_since_last_success).length;
 
   const errors = [];
   for (const customer of unbilled) {
-    // The host is shutting down, or has lost the lock. Throw, because a return would claim that the work is done.
+    // The host is shutting down, or has lost the lock. Throw, because a return would claim that the work is
+    // done.
     signal.throwIfAborted();
     if (customer.is_new && failuresInARow >= maxFailuresInARow)
       throw new AggregateError(errors, `stopped early, after ${errors.length} of ${unbilled.length} failed`);
@@ -69,15 +71,18 @@ async function billEveryone({ scheduledAt, attempt, lease, signal }) {
   if (errors.length > 0) throw new AggregateError(errors, `${errors.length} of ${unbilled.length} failed`);
 }
 
-/** Such as "2027-01", in the schedule's time zone. In UTC, midnight on 1 April in London is still in March. */
+/**
+ * Such as "2027-01", in the schedule's time zone. In UTC, midnight on 1 April in London is still in March.
+ */
 function periodOf(time) {
   const part = (options) => time.toLocaleString("en-US", { timeZone: schedule.timeZone, ...options });
   return `${part({ year: "numeric" })}-${part({ month: "2-digit" })}`;
 }
 
 /**
- * The invoices record the progress, so a retry resumes where the last attempt stopped. Customers who were tried
- * before come first. The others are shuffled, so that a batch of bad records doesn't look like an outage.
+ * The invoices record the progress, so a retry resumes where the last attempt stopped. Customers who were
+ * tried before come first. The others are shuffled, so that a batch of bad records doesn't look like an
+ * outage.
  */
 async function findUnbilled(period) {
   // Qualify every column. If invoices has an `id` column, a bare `id` in the subquery refers to that.
@@ -101,11 +106,12 @@ async function findUnbilled(period) {
 }
 
 async function bill(lease, { id, cents }, period) {
-  // With the whole lease, a shutdown would roll back the invoice of a charge that has been made. With only these two,
-  // the guard just checks that no later attempt has written.
+  // With the whole lease, a shutdown would roll back the invoice of a charge that has been made. With only
+  // these two, the guard just checks that no later attempt has written.
   const holder = { key: lease.key, token: lease.token };
 
-  // Note the first attempt before the charge. A retry then sends the same amount, and knows how old its key is.
+  // Note the first attempt before the charge. A retry then sends the same amount, and knows how old its key
+  // is.
   const { rows } = await db.query(
     holder,
     `INSERT INTO charge_attempts AS a (customer, period, cents) VALUES ($1, $2, $3)

@@ -1,6 +1,6 @@
 /**
- * Adds 20 to a balance, with slow work between the read and the write. The README has the commands that run it.
- * It needs QUORUM_LOCK_BACKENDS and DATABASE_URL.
+ * Adds 20 to a balance, with slow work between the read and the write. The README has the commands that run
+ * it. It needs QUORUM_LOCK_BACKENDS and DATABASE_URL.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";

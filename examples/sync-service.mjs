@@ -1,19 +1,20 @@
 /**
- * Keeps each customer's plan in PostgreSQL in step with a billing provider. Run several replicas: all of them handle the
- * provider's webhooks, and their leader also sweeps the table, in case a webhook was lost.
+ * Keeps each customer's plan in PostgreSQL in step with a billing provider. Run several replicas: all of them
+ * handle the provider's webhooks, and their leader also sweeps the table, in case a webhook was lost.
  *
- * A sync asks the provider and then writes its answer, and no transaction can cover both steps. Without the lock, two
- * syncs could overlap, and the older answer could be written last. Without the guard, a replica that has frozen and
- * lost its lock could still do that.
+ * A sync asks the provider and then writes its answer, and no transaction can cover both steps. Without the
+ * lock, two syncs could overlap, and the older answer could be written last. Without the guard, a replica
+ * that has frozen and lost its lock could still do that.
  *
  *     npm install express@5 pino pg ioredis etcd3 memjs
- *     export QUORUM_LOCK_BACKENDS=redis://a,etcd://b,memcached://c DATABASE_URL=postgres://… BILLING_URL=https://…
+ *     export QUORUM_LOCK_BACKENDS=redis://a,etcd://b,memcached://c
+ *     export DATABASE_URL=postgres://… BILLING_URL=https://…
  *     psql "$DATABASE_URL" -f sync-service.sql -c "INSERT INTO customers VALUES (7, 'sub_7')"
  *     DASHBOARD_PASSWORD=… node sync-service.mjs
  *     curl 127.0.0.1:3000/webhooks --json '{ "customer": 7 }'
  *
- * Adapt `getSubscription` to your provider, and verify its webhooks' signatures. docs/start.md sets up the servers, and
- * sync-service.yaml is a Deployment for Kubernetes.
+ * Adapt `getSubscription` to your provider, and verify its webhooks' signatures. docs/start.md sets up the
+ * servers, and sync-service.yaml is a Deployment for Kubernetes.
  */
 import { createHash, timingSafeEqual } from "node:crypto";
 import { once } from "node:events";
@@ -61,8 +62,8 @@ await locker.runAsLeader("sweep", { signal: stopping.signal }, sweep);
 /** Resolves to "synced", or to "ignored" for a customer who has no subscription. */
 function sync(id, waitOptions) {
   return locker.withLock(`customer:${id}`, waitOptions, async (lease) => {
-    // Read this under the lock, because support may have changed it since the caller last looked. Every other writer of
-    // `plan` and `subscription` must take this lock, and use a guard too.
+    // Read this under the lock, because support may have changed it since the caller last looked. Every other
+    // writer of `plan` and `subscription` must take this lock, and use a guard too.
     const { rows } = await db.query(lease, "SELECT subscription FROM customers WHERE id = $1", [id]);
     if (!rows[0]?.subscription) return "ignored";
 
@@ -88,7 +89,10 @@ async function getSubscription(id, signal) {
   return subscription;
 }
 
-/** Webhooks arrive out of order, so this only takes the customer from one. The provider repeats it unless it gets a 200. */
+/**
+ * Webhooks arrive out of order, so this only takes the customer from one. The provider repeats it unless it
+ * gets a 200.
+ */
 async function postWebhook(request, response) {
   // The id must be a number, because "7" and "07" would be two lock keys for one row.
   const id = request.body?.customer;
@@ -100,8 +104,8 @@ async function postWebhook(request, response) {
 }
 
 /**
- * Runs until the signal aborts, because returning would end the leadership. Having one leader limits the load on the
- * provider. Its five workers take at most half of the pool, which leaves room for webhooks.
+ * Runs until the signal aborts, because returning would end the leadership. Having one leader limits the load
+ * on the provider. Its five workers take at most half of the pool, which leaves room for webhooks.
  */
 async function sweep({ signal }) {
   logger.info("leading");
@@ -110,7 +114,8 @@ async function sweep({ signal }) {
 
 async function syncDueCustomers(signal) {
   while (!signal.aborted) {
-    // Each customer goes to the back of the line before its sync, so one that always fails can't hold up the others.
+    // Each customer goes to the back of the line before its sync, so one that always fails can't hold up the
+    // others.
     const { rows } = await pool.query(
       `UPDATE customers SET sweep_at = now() + interval '30 seconds' WHERE id = (
          SELECT id FROM customers WHERE subscription IS NOT NULL AND sweep_at <= now()

@@ -1,6 +1,6 @@
 /**
- * Creates one backend per adapter, with a client that never connects, so that the docs can list their capabilities.
- * The adapters are package.json's entry points under dist/lib/backends/.
+ * Creates one backend per adapter, with a client that never connects, so that the docs can list their
+ * capabilities. The adapters are package.json's entry points under dist/lib/backends/.
  */
 import { readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

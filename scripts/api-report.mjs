@@ -1,6 +1,7 @@
 /**
- * Writes the public API of the built package to docs/internals/api.md, without comments. With `--check`, it fails if that
- * file is out of date. So every change to the API shows up in a diff, even one to a type that is only used indirectly.
+ * Writes the public API of the built package to docs/internals/api.md, without comments. With `--check`, it
+ * fails if that file is out of date. So every change to the API shows up in a diff, even one to a type that
+ * is only used indirectly.
  */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";

@@ -1,4 +1,7 @@
-/** The table in docs/locking/timeouts.md of how long a call takes, measured on the built package in virtual time. */
+/**
+ * The table in docs/locking/timeouts.md of how long a call takes, measured on the built package in virtual
+ * time.
+ */
 import { memory } from "../dist/backends/memory.js";
 import { createLocker } from "../dist/index.js";
 import { createVirtualTime, faulty } from "../dist/testing/index.js";

@@ -1,4 +1,7 @@
-/** `npm run chaos`: compiles test/chaos, and runs it on the built library. `npm run chaos -- --help` lists the options. */
+/**
+ * `npm run chaos`: compiles test/chaos, and runs it on the built library. `npm run chaos -- --help` lists the
+ * options.
+ */
 import { compile } from "./compile.mjs";
 
 process.env["QUORUM_LOCK_DIST"] = new URL("../dist/", import.meta.url).href;

@@ -1,6 +1,6 @@
 /**
- * `npm run check`: checks types, lint, formatting, unused code, planted bugs, the packed package, the generated docs and
- * the API report in parallel.
+ * `npm run check`: checks types, lint, formatting, unused code, planted bugs, the packed package, the
+ * generated docs and the API report in parallel.
  */
 import { spawn } from "node:child_process";
 import { mkdirSync, readFileSync, rmSync } from "node:fs";
@@ -39,8 +39,8 @@ async function checkBuilt(isBuilt) {
 }
 
 /**
- * Buffers the command's output until it exits, so that parallel commands don't interleave. Resolves to whether it
- * passed.
+ * Buffers the command's output until it exits, so that parallel commands don't interleave. Resolves to
+ * whether it passed.
  */
 function run(command) {
   const startedMs = performance.now();

@@ -1,6 +1,7 @@
 /**
- * `npm run demo`: payments under a quorum of real servers, while a server dies and a holder freezes. It exits with 1
- * unless the stale write is rejected and the balance is right. `--record` saves the events for the README's picture.
+ * `npm run demo`: payments under a quorum of real servers, while a server dies and a holder freezes. It exits
+ * with 1 unless the stale write is rejected and the balance is right. `--record` saves the events for the
+ * README's picture.
  */
 import { writeFileSync } from "node:fs";
 import { constants } from "node:os";

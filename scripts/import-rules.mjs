@@ -1,8 +1,9 @@
 /**
- * Who may import whom in src/, as a plugin for oxlint. `docs/internals/architecture.md` describes the folders.
+ * Who may import whom in src/, as a plugin for oxlint. `docs/internals/architecture.md` describes the
+ * folders.
  *
- * A pattern is a regular expression for a whole path, from src/ and without an extension. One that ends with a slash
- * matches everything in that folder.
+ * A pattern is a regular expression for a whole path, from src/ and without an extension. One that ends with
+ * a slash matches everything in that folder.
  */
 import { readdirSync } from "node:fs";
 import { dirname, relative, resolve, sep } from "node:path";
@@ -33,8 +34,9 @@ const LOCKER_LAYERS = [
 ].map((row) => row.map((layer) => `core/locker/${layer}`));
 
 /**
- * The files that match `of` may import each other, and what matches `may`. What matches `types` needs `import type`, and
- * what matches `lazily` needs that or `import()`. The first row that matches a file applies.
+ * The files that match `of` may import each other, and what matches `may`. What matches `types` needs
+ * `import type`, and what matches `lazily` needs that or `import()`. The first row that matches a file
+ * applies.
  */
 const RULES = [
   { of: "core/protocol/" },

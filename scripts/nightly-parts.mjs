@@ -80,7 +80,10 @@ export function runsOf(part) {
   }
 }
 
-/** The tests that depend most on a driver: its connections, its settings and its errors. @param {string} kind */
+/**
+ * The tests that depend most on a driver: its connections, its settings and its errors.
+ * @param {string} kind
+ */
 function driverRun(kind) {
   const pattern = new RegExp(
     `^test/stores/(nightly/)?(${kind}/(nightly/)?)?(faults|clients|deployment|node-redis|versions)\\.`,

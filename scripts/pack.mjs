@@ -1,7 +1,7 @@
 /**
- * Leaves two entries that only a checkout needs out of the tarball's package.json. npm would ask everyone who installs it to
- * approve "prepare", and Yarn 1 would warn about "workspaces". npm can only pack the file that is on disk, so "prepack"
- * removes them, and "postpack" puts them back.
+ * Leaves two entries that only a checkout needs out of the tarball's package.json. npm would ask everyone who
+ * installs it to approve "prepare", and Yarn 1 would warn about "workspaces". npm can only pack the file that
+ * is on disk, so "prepack" removes them, and "postpack" puts them back.
  */
 import { readFileSync, writeFileSync } from "node:fs";
 

@@ -1,6 +1,6 @@
 /**
- * npm runs this when it packs a checkout, or installs one from its path or a git URL. A checkout has no dist/, so the
- * package would otherwise have no code. Installing the tarball runs no script.
+ * npm runs this when it packs a checkout, or installs one from its path or a git URL. A checkout has no
+ * dist/, so the package would otherwise have no code. Installing the tarball runs no script.
  */
 import { execSync } from "node:child_process";
 import { existsSync } from "node:fs";
@@ -15,7 +15,8 @@ if (command === "ci" && `${project}${sep}` === root) {
   // In the checkout itself, each command that needs dist/ builds it. An editor only needs this module.
   await import("./embed-lua.mjs");
 } else if (process.env["npm_config_ignore_scripts"] !== "true") {
-  // npm 10 runs "prepare" even for `npm pack --ignore-scripts`, which would replace dist/ under running tests.
+  // npm 10 runs "prepare" even for `npm pack --ignore-scripts`, which would replace dist/ under running
+  // tests.
   if (!existsSync(`${root}node_modules/typescript`)) installBuildTools();
   await import("./build.mjs");
 }

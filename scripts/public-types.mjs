@@ -1,6 +1,6 @@
 /**
- * Copies the declarations that the entry points need, and no others. One public type in an internal module would otherwise
- * bring along everything that the module exports, and everything that those exports import.
+ * Copies the declarations that the entry points need, and no others. One public type in an internal module
+ * would otherwise bring along everything that the module exports, and everything that those exports import.
  */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
@@ -9,7 +9,10 @@ import ts from "typescript-6";
 /** They are kept even if the statement that they precede is not. */
 const DIRECTIVES = /^\/\/\/ <reference .*\n/gm;
 
-/** `names` are those of the entry points, such as "guard/redis". The compiler has already omitted what is marked `@internal`. */
+/**
+ * `names` are those of the entry points, such as "guard/redis". The compiler has already omitted what is
+ * marked `@internal`.
+ */
 export function copyPublicTypes({ from, to, names }) {
   /** By path: the parsed file, and its statements and import specifiers that are needed. */
   const files = new Map();
@@ -21,7 +24,10 @@ export function copyPublicTypes({ from, to, names }) {
     return files.get(path);
   };
 
-  /** Keeps what a file declares, imports or exports under `name`, and all that it refers to. Without a name, keeps everything. */
+  /**
+   * Keeps what a file declares, imports or exports under `name`, and all that it refers to. Without a name,
+   * keeps everything.
+   */
   function keep(path, name) {
     const { source, needed } = fileAt(path);
     const fileOf = (specifier) => join(dirname(path), specifier.replace(/\.js$/, ".d.ts"));
@@ -50,7 +56,10 @@ export function copyPublicTypes({ from, to, names }) {
   }
 }
 
-/** The names that a statement introduces. `from` and `original` are set for one that comes from another module. */
+/**
+ * The names that a statement introduces. `from` and `original` are set for one that comes from another
+ * module.
+ */
 function bindingsOf(statement) {
   if (isExportOfAll(statement)) return [];
   const from = statement.moduleSpecifier?.text;

@@ -1,4 +1,7 @@
-/** Generates the API reference in docs/api/ from doc comments, one page per entry point. The pages aren't committed. */
+/**
+ * Generates the API reference in docs/api/ from doc comments, one page per entry point. The pages aren't
+ * committed.
+ */
 import { readFileSync, writeFileSync } from "node:fs";
 import { register } from "node:module";
 import { fileURLToPath } from "node:url";
@@ -13,7 +16,10 @@ const MAIN = "quorum-lock";
 /** What every user needs. The index and the main page both open with these, in this order. */
 const ESSENTIALS = ["createLocker", "Locker", "Lease"];
 const FIRST_SECTION = "Essentials";
-/** The other sections of the main page, each with the source files whose exports it lists. The first match counts. */
+/**
+ * The other sections of the main page, each with the source files whose exports it lists. The first match
+ * counts.
+ */
 const SECTIONS = {
   Options: /^src\/core\/options\//,
   "Semaphores, leader election and other locks": /^src\/core\/recipes\//,

@@ -1,4 +1,7 @@
-/** Prints what CHANGELOG.md says about a release. `node scripts/release-notes.mjs v1.2.3` fails unless that version is ready. */
+/**
+ * Prints what CHANGELOG.md says about a release. `node scripts/release-notes.mjs v1.2.3` fails unless that
+ * version is ready.
+ */
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 

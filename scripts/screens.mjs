@@ -1,6 +1,6 @@
 /**
- * CLI output for the docs. It is rendered by the CLI's own code from made-up server replies, so it stays up to
- * date.
+ * CLI output for the docs. It is rendered by the CLI's own code from made-up server replies, so it stays up
+ * to date.
  */
 import { reportText } from "../dist/operator/cli/commands/inspect.js";
 import { diagnose } from "../dist/operator/diagnosis/diagnose.js";

@@ -1,6 +1,6 @@
 /**
- * Gives each published file a source map, with which a stack trace names a line in src/ instead of one in a bundle.
- * That is all the maps are for, so they hold neither the sources nor exact columns.
+ * Gives each published file a source map, with which a stack trace names a line in src/ instead of one in a
+ * bundle. That is all the maps are for, so they hold neither the sources nor exact columns.
  */
 import { readFileSync } from "node:fs";
 import { join, relative } from "node:path";
@@ -32,7 +32,8 @@ function shrink({ version, sources, mappings }) {
   return {
     version,
     sources,
-    // Without an entry here, Vite and webpack's source-map-loader look for the file, and warn that it is missing.
+    // Without an entry here, Vite and webpack's source-map-loader look for the file, and warn that it is
+    // missing.
     sourcesContent: sources.map(() => ""),
     names: [],
     mappings: encode(decode(mappings).map(firstOfEachSourceLine)),

@@ -1,9 +1,10 @@
 /**
- * `npm run spec`: compares the specification with the built library, and has TLC check it. Prints one line for each check,
- * and ends with 0 only if all are right: the properties hold in all states, and fail without each rule.
+ * `npm run spec`: compares the specification with the built library, and has TLC check it. Prints one line
+ * for each check, and ends with 0 only if all are right: the properties hold in all states, and fail without
+ * each rule.
  *
  *   npm run spec -- --quick              what CI runs
- *   npm run spec -- leases "no raise"    the checks with these words in their names, or the one with this name
+ *   npm run spec -- leases "no raise"    the checks with these words in their names, or with this name
  *   npm run spec -- --trace "no raise"   also prints the history that TLC found
  */
 import { spawnSync } from "node:child_process";

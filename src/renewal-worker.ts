@@ -1,4 +1,7 @@
-/** The script of the renewal worker (`core/locker/renewal-worker/renewal-worker.ts`). It reads the leases from shared memory. */
+/**
+ * The script of the renewal worker (`core/locker/renewal-worker/renewal-worker.ts`). It reads the leases from
+ * shared memory.
+ */
 import { parentPort, workerData } from "node:worker_threads";
 import { preload, reopen } from "./config/reopen.js";
 import { describeError } from "./core/errors/errors.js";

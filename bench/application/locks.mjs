@@ -1,4 +1,7 @@
-/** The locks that an application can wrap around its work. Each is imported on demand, so a process pays only for its own. */
+/**
+ * The locks that an application can wrap around its work. Each is imported on demand, so a process pays only
+ * for its own.
+ */
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -6,7 +9,10 @@ import { DELETE_OWN, openLibrary, OURS, RETRY_MS } from "../libraries.mjs";
 
 /** @typedef {{ kind: keyof typeof DRIVERS, url: string }} Server */
 
-/** @typedef {{ library: string, servers: readonly Server[], waitMs: number, pipelining: boolean, commandTimeout?: number }} Settings */
+/**
+ * @typedef {{ library: string, servers: readonly Server[], waitMs: number, pipelining: boolean,
+ *   commandTimeout?: number }} Settings
+ */
 
 /**
  * `using` takes a mutex. A lock has `usingAll`, `usingPermit`, `reading` and `writing` if a case needs them.
@@ -163,7 +169,10 @@ const BARE_STORES = {
   }),
 };
 
-/** Asks every server and waits for a majority. It has no token or renewal, and retries like the other libraries that poll. */
+/**
+ * Asks every server and waits for a majority. It has no token or renewal, and retries like the other
+ * libraries that poll.
+ */
 function bareMajorityLock(clients, { servers, waitMs }) {
   const stores = servers.map(({ kind }, i) => BARE_STORES[kind](clients[i]));
   let lastReleases = [];

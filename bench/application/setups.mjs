@@ -24,7 +24,11 @@ const START = {
   memcached: (tools) => tools.startServer("memcached-1.6.38"),
 };
 
-/** Starts and bootstraps the servers. @param {keyof typeof SETUPS} setup @param {import("../tools.mjs").Tools} tools */
+/**
+ * Starts and bootstraps the servers.
+ * @param {keyof typeof SETUPS} setup
+ * @param {import("../tools.mjs").Tools} tools
+ */
 export async function startSetup(setup, tools) {
   const { kinds, hangs = false } = SETUPS[setup];
   const running = await Promise.all(kinds.map((kind) => START[kind](tools)));
@@ -40,7 +44,10 @@ export async function startSetup(setup, tools) {
   return {
     running,
 
-    /** The settings to try. Whether auto-pipelining helps a peer depends on the load. quorum-lock keeps its defaults. */
+    /**
+     * The settings to try. Whether auto-pipelining helps a peer depends on the load. quorum-lock keeps its
+     * defaults.
+     */
     variantsOf(library) {
       const choices = library !== OURS && kinds.includes("redis") ? [false, true] : [false];
       return choices.map((pipelining) => ({ library, pipelining }));

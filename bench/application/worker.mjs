@@ -1,4 +1,7 @@
-/** An application's process, with one lock. Its work under the lock is a timer, which stands for a query or an API call. */
+/**
+ * An application's process, with one lock. Its work under the lock is a timer, which stands for a query or an
+ * API call.
+ */
 import { setTimeout as sleep } from "node:timers/promises";
 import { median } from "../figures.mjs";
 import { serve } from "../serve.mjs";
@@ -13,7 +16,10 @@ let keys = 0;
 
 serve({ open, hold, holdMany, runCallers, replay });
 
-/** Takes the first lock. The clock starts after the drivers have loaded, because an application has those anyway. */
+/**
+ * Takes the first lock. The clock starts after the drivers have loaded, because an application has those
+ * anyway.
+ */
 async function open(settings) {
   for (const { kind } of settings.servers) await DRIVERS[kind].load();
   await untilIdle();
@@ -59,8 +65,8 @@ async function runCallers({ callers, workMs, ms }) {
   const caller = async (_, i) => {
     await sleep((i * workMs) / callers);
     do {
-      // Like a request, each call starts in its own callback. Otherwise the callers whose releases have shared a batch
-      // would acquire in the same tick, which flatters a library that batches.
+      // Like a request, each call starts in its own callback. Otherwise the callers whose releases have
+      // shared a batch would acquire in the same tick, which flatters a library that batches.
       await sleep(1);
       addedMs.push(await lockFreeKey(Math.round(workMs * (0.75 + Math.random() / 2))));
     } while (performance.now() < until);
@@ -72,7 +78,10 @@ async function runCallers({ callers, workMs, ms }) {
   return { p50: median(addedMs), times: addedMs, cpuMs: (cpuMs() - cpuBefore) / locks, locks };
 }
 
-/** Makes each call at its time, whether or not earlier ones have finished. Resolves to how long each has waited. */
+/**
+ * Makes each call at its time, whether or not earlier ones have finished. Resolves to how long each has
+ * waited.
+ */
 async function replay({ calls, waitMs }) {
   const startedAt = performance.now();
   const make = async ({ atMs, method, args, workMs }) => {
@@ -86,7 +95,8 @@ async function replay({ calls, waitMs }) {
         return sleep(workMs);
       });
     } catch (error) {
-      // Not every library has a distinct error for a timeout. One that comes early, or after the work, is something else.
+      // Not every library has a distinct error for a timeout. One that comes early, or after the work, is
+      // something else.
       if (waitedMs < Infinity || sinceDueMs() < waitMs / 2) throw error;
     }
     // redlock counts attempts instead of time, so it can overrun the limit.
@@ -109,7 +119,9 @@ async function lockFreeKey(workMs) {
   return performance.now() - calledAt - workedMs;
 }
 
-/** Background work, such as starting a thread, must count against this lock and not slow down the next one. */
+/**
+ * Background work, such as starting a thread, must count against this lock and not slow down the next one.
+ */
 async function untilIdle() {
   await lock?.drain?.();
   for (let check = 0; check < IDLE.maxChecks; check++) {

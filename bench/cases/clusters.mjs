@@ -1,4 +1,6 @@
-/** How long locking pauses when a cluster of three loses its leader. `test/chaos/clusters` has the scenario. */
+/**
+ * How long locking pauses when a cluster of three loses its leader. `test/chaos/clusters` has the scenario.
+ */
 import { canBuildNetwork, CLUSTERS, FAULTS, play } from "../../test/chaos/clusters/play.mjs";
 
 /** @param {import("../tools.mjs").Tools} tools @returns {Promise<import("../tools.mjs").Table>} */

@@ -1,6 +1,6 @@
 /**
- * Compares each library with one of three servers slow, hung or dead against the same library on three healthy
- * servers.
+ * Compares each library with one of three servers slow, hung or dead against the same library on three
+ * healthy servers.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { COMMAND_TIMEOUT_MS, LIBRARIES } from "../libraries.mjs";
@@ -32,7 +32,8 @@ async function measureConditions(conditions, { quick, startRedises, startDetour,
   async function turn(worker, condition) {
     const run = await worker.measure({ as: condition, ms: quick ? 20 : 200, mayFail: true });
     const medianMs = run.p50 / 1_000;
-    // A library that doesn't wait for the third server leaves requests behind, whose timeouts would disturb the next turn.
+    // A library that doesn't wait for the third server leaves requests behind, whose timeouts would disturb
+    // the next turn.
     if (CONDITIONS[condition].takeDown && medianMs < COMMAND_TIMEOUT_MS) await sleep(COMMAND_TIMEOUT_MS);
     return { ...run, medianMs };
   }

@@ -1,4 +1,6 @@
-/** Many hosts on the same servers. Each host has its own client and connections, but they share two processes. */
+/**
+ * Many hosts on the same servers. Each host has its own client and connections, but they share two processes.
+ */
 import { setTimeout as sleep } from "node:timers/promises";
 import { OURS, PERMITS, POLLING } from "../fleet/hosts.mjs";
 

@@ -1,4 +1,7 @@
-/** The cost of renewing many leases from one process: client CPU time, and memory on the client and on each server. */
+/**
+ * The cost of renewing many leases from one process: client CPU time, and memory on the client and on each
+ * server.
+ */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
 import { createLocker } from "../../dist/lib/index.js";

@@ -46,7 +46,10 @@ export async function mixedOperations(tools) {
   };
 }
 
-/** Resolves to the statistics of acquire, extend and release. benchmark.js can't await a setup, so each uses the leases of the one before. */
+/**
+ * Resolves to the statistics of acquire, extend and release. benchmark.js can't await a setup, so each uses
+ * the leases of the one before.
+ */
 async function timeOperations(locker, { quick }) {
   await measure((number) => cycleOf(locker)(`key-${number}`), { ms: quick ? 50 : WARM_UP_MS });
 

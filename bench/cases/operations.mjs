@@ -1,6 +1,6 @@
 /**
- * The network and CPU cost of each operation, both individually and batched in one turn of the event loop. Each
- * server runs on a single core, so its CPU time per operation gives its maximum throughput.
+ * The network and CPU cost of each operation, both individually and batched in one turn of the event loop.
+ * Each server runs on a single core, so its CPU time per operation gives its maximum throughput.
  */
 import { Redis } from "ioredis";
 import { createLocker } from "../../dist/lib/index.js";

@@ -1,4 +1,7 @@
-/** quorum-lock beside a plain lock, on servers that have become slow. Wherever the plain lock keeps working, ours should too. */
+/**
+ * quorum-lock beside a plain lock, on servers that have become slow. Wherever the plain lock keeps working,
+ * ours should too.
+ */
 import { CONDITIONS, STORES } from "../slowdowns/catalog.mjs";
 import { measureOnSlowDisk } from "../slowdowns/on-slow-disk.mjs";
 

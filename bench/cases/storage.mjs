@@ -2,7 +2,10 @@
 import { randomUUID } from "node:crypto";
 import { openLocker } from "../../dist/lib/config/index.js";
 
-/** A counter lives for an hour. Every hour, etcd compacts the history that is more than an hour old, which adds up to two. */
+/**
+ * A counter lives for an hour. Every hour, etcd compacts the history that is more than an hour old, which
+ * adds up to two.
+ */
 const SERVERS = [
   { title: "Redis", name: "redis-7", hours: 1, limit: "maxmemory", args: ["--appendonly", "no"] },
   { title: "memcached", name: "memcached-1.6.38", hours: 1, limit: "-m" },

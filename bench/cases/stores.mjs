@@ -1,6 +1,6 @@
 /**
- * One server of each store: quorum-lock beside the locks that the store's users would pick instead, in round trips
- * and in locks per second.
+ * One server of each store: quorum-lock beside the locks that the store's users would pick instead, in round
+ * trips and in locks per second.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -76,7 +76,8 @@ async function measureRates(started, open, { quick, after }) {
     const cycles = { [OURS]: ours, ...(await open(url, { after, atOnce })) };
     const run = (cycle, ms) => measure((number) => cycle(`key-${number}`), { ms: quick ? 50 : ms, atOnce });
 
-    // The highest concurrency comes first, because it warms up the fastest. The others find the code compiled.
+    // The highest concurrency comes first, because it warms up the fastest. The others find the code
+    // compiled.
     const warmUpMs = atOnce === AT_ONCE.at(-1) ? WARM_UP_MS : TURN_MS;
     for (const [name, cycle] of Object.entries(cycles)) {
       await run(cycle, warmUpMs);

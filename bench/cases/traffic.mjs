@@ -1,6 +1,6 @@
 /**
- * Calls that arrive at random and compete for a lock. Callers in a loop would slow down with the lock, and so hide a
- * queue that never drains.
+ * Calls that arrive at random and compete for a lock. Callers in a loop would slow down with the lock, and so
+ * hide a queue that never drains.
  */
 import { createVirtualTime } from "../../dist/lib/testing/index.js";
 import { ADVISORY, BARE_MAJORITY } from "../application/locks.mjs";
@@ -14,8 +14,9 @@ const RUN_MS = 3_000;
 const WARM_UP_MS = 800;
 
 /**
- * `rates` are in calls per second, and end near what an ideal queue could serve. `draw` makes a call on the lock called
- * `key`. Each method has its own rows, under its title, so that many reads can't hide a few starved writes.
+ * `rates` are in calls per second, and end near what an ideal queue could serve. `draw` makes a call on the
+ * lock called `key`. Each method has its own rows, under its title, so that many reads can't hide a few
+ * starved writes.
  */
 const WORKLOADS = [
   {
@@ -72,7 +73,10 @@ export function traffic(tools) {
   return measureWorkloads(WORKLOADS, tools);
 }
 
-/** The part of {@link traffic} for a run without arguments: a mutex that is held most of the time, on two kinds of quorum. */
+/**
+ * The part of {@link traffic} for a run without arguments: a mutex that is held most of the time, on two
+ * kinds of quorum.
+ */
 export function busyKey(tools) {
   const [onRedis, onMixedQuorum] = WORKLOADS;
   return measureWorkloads(
@@ -134,7 +138,10 @@ async function measureWorkload(workload, tools) {
   return bestRuns;
 }
 
-/** Poisson arrivals with a fixed total, so that a short run has exactly its rate. The seed gives every library the same calls. */
+/**
+ * Poisson arrivals with a fixed total, so that a short run has exactly its rate. The seed gives every library
+ * the same calls.
+ */
 function drawCalls({ draw, workMs }, { rate, key, ms }) {
   const { random } = createVirtualTime({ seed: rate });
   return Array.from({ length: Math.round((rate * ms) / 1_000) }, (_, number) => ({

@@ -1,4 +1,7 @@
-/** A process that runs many hosts of a fleet. Its parent calls the functions in `CALLS`, and ends it by killing it. */
+/**
+ * A process that runs many hosts of a fleet. Its parent calls the functions in `CALLS`, and ends it by
+ * killing it.
+ */
 import { Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { HOSTS } from "./hosts.mjs";

@@ -49,8 +49,8 @@ export async function applyLoad(plan, { lockers, keyPrefix, recorder, interrupte
   }
 
   /**
-   * Waits count from the schedule, as in `pgbench --rate`. If they counted from the actual call,
-   * a stall of this process would hide the waits of all the calls that it has delayed ("coordinated omission").
+   * Waits count from the schedule, as in `pgbench --rate`. If they counted from the actual call, a stall of
+   * this process would hide the waits of all the calls that it has delayed ("coordinated omission").
    */
   async function callAtRate() {
     const pending = new Set();

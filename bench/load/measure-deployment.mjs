@@ -12,13 +12,17 @@ import { Durations, Recorder } from "./recorder.mjs";
 import { planText, reportText } from "./report-text.mjs";
 import { requireDeployment } from "./require-deployment.mjs";
 
-/** A locker queues its own callers of a key. With only one, the servers would never have to keep two holders apart. */
+/**
+ * A locker queues its own callers of a key. With only one, the servers would never have to keep two holders
+ * apart.
+ */
 const LOCKERS = 4;
 const SAMPLE_EVERY_MS = 20;
 
 /** Prints the report, and sets the exit code. */
 export async function measureDeployment({ backends, plan, json, svg }) {
-  // npm runs scripts in the package's folder, but quorum-lock.yaml and other paths are relative to the user's.
+  // npm runs scripts in the package's folder, but quorum-lock.yaml and other paths are relative to the
+  // user's.
   process.chdir(process.env["INIT_CWD"] ?? ".");
   if (svg !== undefined && !existsSync(dirname(svg)))
     throw new InvalidOptionError("--svg", "a file in a folder that exists", svg);
@@ -107,7 +111,10 @@ function interruption() {
   return controller.signal;
 }
 
-/** Samples how long an operation takes on each server. A lock's votes wouldn't do: they omit replies after the quorum's. */
+/**
+ * Samples how long an operation takes on each server. A lock's votes wouldn't do: they omit replies after the
+ * quorum's.
+ */
 function serverSampler(lockers) {
   const read = () => lockers.map((locker) => locker.status().backends);
   let latest = read();

@@ -1,8 +1,8 @@
 /**
  * Makes sure that the listed servers are one whole, existing deployment, and changes nothing on them.
  *
- * A client's first lock bootstraps empty servers. Suppose a user benchmarks only A, and later deploys on A, B and C.
- * A would then be the only member, and the application would depend on that one server.
+ * A client's first lock bootstraps empty servers. Suppose a user benchmarks only A, and later deploys on A, B
+ * and C. A would then be the only member, and the application would depend on that one server.
  */
 import { isNew } from "../../dist/core/admin/check-health.js";
 import { isBootstrapped } from "../../dist/core/protocol/membership.js";

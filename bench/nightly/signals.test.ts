@@ -37,8 +37,9 @@ await describeWithServer("redis-7", "a signal to npm", () => {
 });
 
 function startNpm(args: readonly string[]) {
-  // Every descendant inherits this variable, which identifies it even after its parent has died.
-  // Redis overwrites its environment, but its guard stands in for it: that ignores SIGTERM, and only ends with the server.
+  // Every descendant inherits this variable, which identifies it even after its parent has died. Redis
+  // overwrites its environment, but its guard stands in for it: that ignores SIGTERM, and only ends with the
+  // server.
   const id = randomUUID();
   const pids = () => readdirSync("/proc").filter((pid) => readProc(pid, "environ").includes(id));
   const commands = () => pids().map((pid) => readProc(pid, "cmdline"));

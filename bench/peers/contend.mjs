@@ -1,6 +1,6 @@
 /**
- * One of two processes that compete for a lock until each has held it three times. Prints how many of its jobs
- * overlapped with the other process's.
+ * One of two processes that compete for a lock until each has held it three times. Prints how many of its
+ * jobs overlapped with the other process's.
  */
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";

@@ -1,4 +1,7 @@
-/** Runs both cells of the main rows in docs/locking/migration-guide.md, each on its own library, and compares the outcomes. */
+/**
+ * Runs both cells of the main rows in docs/locking/migration-guide.md, each on its own library, and compares
+ * the outcomes.
+ */
 import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, test } from "vitest";
@@ -9,7 +12,10 @@ import { startRedis, type RunningRedis } from "../../test/tools/servers/redis-se
 
 const page = readFileSync(`${root}docs/locking/migration-guide.md`, "utf8");
 
-/** A row's section and left cell, the code around that cell, the code around the right cell, and what both return. */
+/**
+ * A row's section and left cell, the code around that cell, the code around the right cell, and what both
+ * return.
+ */
 type Row = readonly [library: string, cell: string, theirs: string, ours: string, outcome: unknown];
 
 const SEMAPHORE = [
@@ -93,7 +99,10 @@ await describeWithServer("redis-7", "the migration tables", () => {
   });
 });
 
-/** Prints what `code` returns. These scenarios have to let time pass, because they compare what happens at a TTL. */
+/**
+ * Prints what `code` returns. These scenarios have to let time pass, because they compare what happens at a
+ * TTL.
+ */
 function program(code: string, { url }: RunningRedis): string {
   return `import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";

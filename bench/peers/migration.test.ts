@@ -1,4 +1,7 @@
-/** Runs the code of docs/locking/migration-guide.md in two processes, which compete for a lock or for a scheduled job. */
+/**
+ * Runs the code of docs/locking/migration-guide.md in two processes, which compete for a lock or for a
+ * scheduled job.
+ */
 import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
@@ -104,7 +107,10 @@ await describeWithServer("redis-7", "the migration guide", () => {
       expect(await project.run(process.execPath, ["signal.mjs"])).toBe("AbortSignal\n");
     });
 
-    /** For each pair of releases, how often a job runs if the second is triggered during or after the first's run. */
+    /**
+     * For each pair of releases, how often a job runs if the second is triggered during or after the first's
+     * run.
+     */
     async function runs(when: "during" | "after", pairs: readonly string[]): Promise<unknown> {
       await project.write("pod.mjs", skippingPod(library, server));
       const triggers = fileURLToPath(new URL("trigger-twice.mjs", import.meta.url));
@@ -170,7 +176,10 @@ await describeWithServer("redis-7", "the migration guide", () => {
   });
 });
 
-/** The code under a heading, with a job that is due every second. Exits once the instances have printed enough reports. */
+/**
+ * The code under a heading, with a job that is due every second. Exits once the instances have printed enough
+ * reports.
+ */
 function schedulerProgram(heading: string, name: string): string {
   const [, section = ""] = page.split(`### ${heading}\n`);
   const [, code = ""] = /^```ts\n([\s\S]*?)^```$/m.exec(section) ?? [];
@@ -204,7 +213,9 @@ function rollouts(today: string, first: string, second: string): readonly string
   return pairs.map((pair) => pair.join(" "));
 }
 
-/** A module with the code of the page, which exports each release of an application that skips a held lock. */
+/**
+ * A module with the code of the page, which exports each release of an application that skips a held lock.
+ */
 function skippingPod(library: string, server: RunningRedis): string {
   const [setup] = program(library, "", server).split("const releases");
   const shared = ["Code that skips a held lock", "From a lock library"].map(

@@ -2,8 +2,8 @@
 import * as alternatives from "../alternatives.mjs";
 
 /**
- * `flushes` is how many flushes a commit waits for on a busy server, including the one that is already under way. The plain
- * lock is the first that `plain` opens.
+ * `flushes` is how many flushes a commit waits for on a busy server, including the one that is already under
+ * way. The plain lock is the first that `plain` opens.
  */
 export const STORES = /** @type {const} */ ({
   PostgreSQL: { server: "postgres", flushes: 1.7, plain: alternatives.postgresLocks },

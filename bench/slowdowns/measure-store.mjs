@@ -1,6 +1,7 @@
 /**
- * Runs the same application on quorum-lock and on a plain lock, at the same time, in each condition. Each lock has a server
- * of its own, since on some stores one client's flushes hold up all others. See `on-slow-disk.mjs`, which starts this.
+ * Runs the same application on quorum-lock and on a plain lock, at the same time, in each condition. Each
+ * lock has a server of its own, since on some stores one client's flushes hold up all others. See
+ * `on-slow-disk.mjs`, which starts this.
  */
 import { renameSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";

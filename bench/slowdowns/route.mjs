@@ -5,7 +5,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 const LATE_EVERY = 20;
 
-/** `roundTripMs` delays all replies. One reply in twenty is also `lateMs` late, and holds up those behind it. */
+/**
+ * `roundTripMs` delays all replies. One reply in twenty is also `lateMs` late, and holds up those behind it.
+ */
 export async function startRoute(url, { after }) {
   const route = { url: new URL(url), roundTripMs: 0, lateMs: 0 };
   const port = Number(route.url.port);

@@ -1,4 +1,7 @@
-/** Draws the events of `npm run demo -- --record` as a sequence diagram, from the server's death to the rejected write. */
+/**
+ * Draws the events of `npm run demo -- --record` as a sequence diagram, from the server's death to the
+ * rejected write.
+ */
 import { LIGHT, renderSvg, TEXT } from "./render-svg.mjs";
 
 /** Horizontal positions. */

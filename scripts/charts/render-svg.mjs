@@ -39,7 +39,8 @@ export function renderSvg(height, option) {
   const chart = init(null, null, { renderer: "svg", ssr: true, width: WIDTH, height });
   chart.setOption({
     animation: false,
-    // An image only knows the system's mode. With its own background, it stays legible on a page in the other mode.
+    // An image only knows the system's mode. With its own background, it stays legible on a page in the other
+    // mode.
     backgroundColor: LIGHT.background,
     textStyle: { fontFamily: "Helvetica, Arial, sans-serif" },
     ...option,

@@ -1,6 +1,6 @@
 /**
- * Pays an amount from an account: it reads the balance, asks another service for approval, and writes the new balance.
- * `npm run demo` runs this file, and freezes it between the read and the write.
+ * Pays an amount from an account: it reads the balance, asks another service for approval, and writes the new
+ * balance. `npm run demo` runs this file, and freezes it between the read and the write.
  *
  *     QUORUM_LOCK_BACKENDS=… DATABASE_URL=postgres://… APPROVAL_URL=http://… node payment-worker.mjs alice 10
  *
@@ -29,7 +29,8 @@ try {
 }
 
 async function pay(lease) {
-  // Guard the read too. Otherwise an older holder could still write after it, and we would overwrite that payment.
+  // Guard the read too. Otherwise an older holder could still write after it, and we would overwrite that
+  // payment.
   const { rows } = await db.query(lease, "SELECT balance FROM accounts WHERE id = $1", [account]);
   log("read", { token: lease.token, balance: rows[0].balance });
 

@@ -1,4 +1,7 @@
-/** The demo's servers and workers. The test harness starts them, so they don't even outlive a kill -9 of the demo. */
+/**
+ * The demo's servers and workers. The test harness starts them, so they don't even outlive a kill -9 of the
+ * demo.
+ */
 import { once } from "node:events";
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from "node:fs";
 import { createServer } from "node:http";
@@ -41,7 +44,8 @@ export async function withStage({ balance, signal }, play) {
   } finally {
     ended.abort();
     for (const cleanup of cleanups) await cleanup();
-    // If Ctrl-C has killed the compiler, which runs synchronously, our own signal handler is still waiting for its turn.
+    // If Ctrl-C has killed the compiler, which runs synchronously, our own signal handler is still waiting
+    // for its turn.
     await sleep(POLL_MS);
   }
 }
@@ -90,7 +94,10 @@ async function startServers({ signal, defer }) {
   return servers;
 }
 
-/** As `quorum-lock init` does. Otherwise the first lock would wait, in case the new servers had just lost their locks. */
+/**
+ * As `quorum-lock init` does. Otherwise the first lock would wait, in case the new servers had just lost
+ * their locks.
+ */
 async function init(env) {
   const locker = await openLocker({ env, file: false });
   await locker.admin.bootstrap().finally(() => locker.close());
@@ -108,7 +115,9 @@ async function createAccount({ defer }, url, balance) {
   return database;
 }
 
-/** A worker waits for this service between its read and its write, so we can freeze it there without a race. */
+/**
+ * A worker waits for this service between its read and its write, so we can freeze it there without a race.
+ */
 async function startApprovalService({ defer }) {
   const waiting = new Map();
   const server = createServer((request, response) => waiting.set(request.url.slice(1), response));

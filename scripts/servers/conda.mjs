@@ -1,4 +1,5 @@
-// Servers that Debian doesn't package, installed from conda-forge into the project's cache. Needs micromamba on PATH.
+// Servers that Debian doesn't package, installed from conda-forge into the project's cache. Needs micromamba
+// on PATH.
 // @ts-check
 import { readdir, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -62,12 +63,19 @@ async function install(recipe, { scratch, folder }) {
   await placeFolder(environment, folder);
 }
 
-/** The scripts that pip installs name the scratch folder, so the module is run directly. @param {CondaRecipe} recipe */
+/**
+ * The scripts that pip installs name the scratch folder, so the module is run directly.
+ * @param {CondaRecipe} recipe
+ */
 function argsOf({ fromPypi }) {
   return fromPypi === undefined ? [] : [...RUN_MODULE, fromPypi.name];
 }
 
-/** Each installed package has a file NAME-VERSION-BUILD.json. @param {string} environment @param {string} name */
+/**
+ * Each installed package has a file NAME-VERSION-BUILD.json.
+ * @param {string} environment
+ * @param {string} name
+ */
 async function installedVersion(environment, name) {
   for (const file of await readdir(join(environment, "conda-meta"))) {
     const [, installed, version] = /^(.+)-([^-]+)-[^-]+\.json$/.exec(file) ?? [];

@@ -1,13 +1,17 @@
 /**
- * Keeps TLS settings in step with their files. Agents renew a certificate before it expires, and an open connection hides
- * the expiry. A process that had read its files only once would be locked out at the server's next restart.
+ * Keeps TLS settings in step with their files. Agents renew a certificate before it expires, and an open
+ * connection hides the expiry. A process that had read its files only once would be locked out at the
+ * server's next restart.
  */
 import { readFileSync } from "node:fs";
 import { createSecureContext } from "node:tls";
 import { isDeepStrictEqual } from "node:util";
 import type { TlsFiles, TlsSettings } from "./schema.js";
 
-/** Returns settings whose `ca`, `cert` and `key` are getters. Adapters read their client's settings for each connection. */
+/**
+ * Returns settings whose `ca`, `cert` and `key` are getters. Adapters read their client's settings for each
+ * connection.
+ */
 export function currentTls(first: TlsSettings, files: TlsFiles): TlsSettings {
   let known = first;
   const current = { ...first };
@@ -17,7 +21,9 @@ export function currentTls(first: TlsSettings, files: TlsFiles): TlsSettings {
   return current;
 }
 
-/** Like `{ ...others, ...tls }`, which would replace the getters of {@link currentTls} with today's values. */
+/**
+ * Like `{ ...others, ...tls }`, which would replace the getters of {@link currentTls} with today's values.
+ */
 export function withTls<Others extends object>(others: Others, tls: TlsSettings): Others & TlsSettings {
   return Object.defineProperties({ ...others }, Object.getOwnPropertyDescriptors(tls));
 }

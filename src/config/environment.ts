@@ -24,7 +24,10 @@ export function readEnvironment(env: Environment): RawConfig {
   return { settings, backends, fields: fieldsOf(env) };
 }
 
-/** Undefined if the variable is unset or empty. Strips quotes, because `docker --env-file` leaves them in the value. */
+/**
+ * Undefined if the variable is unset or empty. Strips quotes, because `docker --env-file` leaves them in the
+ * value.
+ */
 export function entryOf(env: Environment, name: string): Entry | undefined {
   const text = env[name]?.trim().replace(/^(["'])(.*)\1$/s, "$2") ?? "";
   return text === "" ? undefined : { text, place: { kind: "variable", name } };
@@ -38,8 +41,8 @@ function fieldsOf(env: Environment): RawConfig["fields"] {
     if (field === undefined) continue;
 
     const secret = isSecret(field);
-    // A password may begin or end with a space, so it isn't trimmed. A trailing line break, however, is an artifact
-    // of a Kubernetes Secret or a Windows file.
+    // A password may begin or end with a space, so it isn't trimmed. A trailing line break, however, is an
+    // artifact of a Kubernetes Secret or a Windows file.
     const text = env[name]?.replace(/(?<![\r\n])[\r\n]+$/, "") ?? "";
     const entry =
       secret && text !== "" ? { text, place: { kind: "variable", name } as const } : entryOf(env, name);
@@ -51,8 +54,8 @@ function fieldsOf(env: Environment): RawConfig["fields"] {
 }
 
 /**
- * Rejects likely typos. Other variables with our prefix are ignored, because Kubernetes sets some for a Service
- * named quorum-lock.
+ * Rejects likely typos. Other variables with our prefix are ignored, because Kubernetes sets some for a
+ * Service named quorum-lock.
  */
 function rejectMisspelled(env: Environment): void {
   const known = [...SETTING_NAMES, "backends" as const, "config" as const].map(variableOf);

@@ -18,11 +18,11 @@ const OPTIONS = optionNames<OpenLockerOptions>({ ...LOAD_CONFIG_NAMES, logger: t
  * Opens a locker that uses the backends configured in `QUORUM_LOCK_BACKENDS` or `quorum-lock.yaml`
  * (docs/reference/configuration.md). Its `close()` also closes the clients.
  *
- * It waits up to four seconds for the servers, and rejects with `DEPLOYMENT_MISMATCH` if they store other settings, such
- * as another `maxValidityMs`. Servers that are down or slower than that don't make it reject.
+ * It waits up to four seconds for the servers, and rejects with `DEPLOYMENT_MISMATCH` if they store other
+ * settings, such as another `maxValidityMs`. Servers that are down or slower than that don't make it reject.
  *
- * It also rejects with `INVALID_CONFIG` if no backend is configured or a setting is invalid, with `INVALID_OPTION`, or with
- * `MISSING_PACKAGE` if a client library is not installed.
+ * It also rejects with `INVALID_CONFIG` if no backend is configured or a setting is invalid, with
+ * `INVALID_OPTION`, or with `MISSING_PACKAGE` if a client library is not installed.
  *
  * @example
  * ```ts

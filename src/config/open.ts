@@ -42,7 +42,8 @@ async function open(settings: BackendSettings, index: number): Promise<OpenedBac
   try {
     const tls = settings.tls && currentTls(settings.tls, settings.tlsFiles);
     const opened = await kind.open({ ...settings, tls }, index);
-    // From these settings, another thread would get an empty memory backend, or perhaps another copy of SQLite.
+    // From these settings, another thread would get an empty memory backend, or perhaps another copy of
+    // SQLite.
     if (settings.kind === "memory" || settings.kind === "sqlite") return opened;
 
     // Printing a backend must not show the password in its client.

@@ -1,8 +1,9 @@
 /**
  * Rejects a list in which a namespace was probably meant for all backends, but applies to only some.
  *
- * In `a,b,c?prefix=shop`, the prefix belongs to the last URL. That client recognizes only C, and is refused. But once C
- * restarts empty, the client finds three empty places, and can bootstrap a second deployment beside the real one.
+ * In `a,b,c?prefix=shop`, the prefix belongs to the last URL. That client recognizes only C, and is refused.
+ * But once C restarts empty, the client finds three empty places, and can bootstrap a second deployment
+ * beside the real one.
  */
 import { InvalidConfigError } from "../core/errors/errors.js";
 import { kindOf } from "./kinds.js";
@@ -29,8 +30,8 @@ export function rejectMixedNamespaces(backends: readonly BackendSettings[]): voi
 }
 
 /**
- * Values may differ if each backend states its own. A prefix must then be set outside the URL, in the file or in a
- * variable, because the URLs of a list must agree on it.
+ * Values may differ if each backend states its own. A prefix must then be set outside the URL, in the file or
+ * in a variable, because the URLs of a list must agree on it.
  */
 function isDeliberate({ shown, place }: BackendSettings, field: NamespaceField): boolean {
   const given = shown.find(({ name }) => name === field);

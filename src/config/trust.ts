@@ -1,8 +1,8 @@
 /**
  * Checks that no other user can modify the implicit configuration file.
  *
- * The file can expand variables into a backend's URL. Anyone who could plant a quorum-lock.yaml in the working
- * directory could have this user's passwords sent to their own server.
+ * The file can expand variables into a backend's URL. Anyone who could plant a quorum-lock.yaml in the
+ * working directory could have this user's passwords sent to their own server.
  */
 import { fstatSync, lstatSync, realpathSync, statSync, type Stats } from "node:fs";
 import { dirname, resolve } from "node:path";

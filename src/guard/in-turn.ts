@@ -1,6 +1,7 @@
 /**
- * Runs the guarded transactions of one lease one at a time, in the order of their calls. They would take turns at the mark anyway, but
- * each would occupy a connection while it waited, and one `Promise.all` could empty the pool.
+ * Runs the guarded transactions of one lease one at a time, in the order of their calls. They would take
+ * turns at the mark anyway, but each would occupy a connection while it waited, and one `Promise.all` could
+ * empty the pool.
  */
 import { GuardBlockedError } from "../core/errors/errors.js";
 import { formatMs } from "../core/errors/format.js";
@@ -31,7 +32,8 @@ export async function inTurn<T>({ pool, leases, waitMs }: Turn, run: () => Promi
   const taken: string[] = [];
   try {
     for (const { key, token } of leases) {
-      // A newer lease mustn't queue behind a callback that hangs, long after the server has ended its session.
+      // A newer lease mustn't queue behind a callback that hangs, long after the server has ended its
+      // session.
       const id = `${token} ${key}`;
       const queue = queues.get(id);
       if (queue === undefined) queues.set(id, { waiters: new Set(), movedAtMs: realTime.monotonicMs() });

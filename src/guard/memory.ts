@@ -7,11 +7,11 @@ export type { CheckedLease, LeaseLike, MarkStore, MultiLeaseLike } from "./lease
 /** Protects one resource in this process; see {@link memoryGuard}. */
 export interface MemoryGuard {
   /**
-   * Throws if a newer holder has passed this guard. Equal tokens pass, because one holder may write many times. A
-   * lease on an array of keys guards all of them.
+   * Throws if a newer holder has passed this guard. Equal tokens pass, because one holder may write many
+   * times. A lease on an array of keys guards all of them.
    *
-   * **Write in the same turn of the event loop:** during an `await`, a newer holder could write. **Also call it
-   * before any read that the write depends on,** or an older holder could still write after that read.
+   * **Write in the same turn of the event loop:** during an `await`, a newer holder could write. **Also call
+   * it before any read that the write depends on,** or an older holder could still write after that read.
    *
    * @throws StaleTokenError, InvalidKeyError, InvalidOptionError
    */
@@ -28,8 +28,8 @@ export interface MemoryMarks extends MarkStore {
 }
 
 /**
- * Creates a guard for a resource in this process. **The guard itself stores the marks, so keep it for as long as the
- * resource exists,** and let all writers share it. It gives no protection across a restart.
+ * Creates a guard for a resource in this process. **The guard itself stores the marks, so keep it for as long
+ * as the resource exists,** and let all writers share it. It gives no protection across a restart.
  *
  * @example
  * ```ts

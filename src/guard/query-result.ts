@@ -1,13 +1,17 @@
 /**
- * Finds the server's confirmation of a token in the result of any SQL driver or ORM. The lack of an error is no confirmation: a wrapper
- * such as `async (text) => sql.raw(text)` only builds its statement, and would let every stale holder pass.
+ * Finds the server's confirmation of a token in the result of any SQL driver or ORM. The lack of an error is
+ * no confirmation: a wrapper such as `async (text) => sql.raw(text)` only builds its statement, and would let
+ * every stale holder pass.
  */
 import { types } from "node:util";
 import { InvalidOptionError } from "../core/errors/errors.js";
 import { tokenIn } from "../core/protocol/token.js";
 import { GUARD_COMMENT } from "./nesting.js";
 
-/** Runs a statement. Also throws an error that a wrapper returns as a value: by itself, or as in `{ error }` and `[error, rows]`. */
+/**
+ * Runs a statement. Also throws an error that a wrapper returns as a value: by itself, or as in `{ error }`
+ * and `[error, rows]`.
+ */
 export async function resultOf(
   guard: string,
   tx: { query(text: string): PromiseLike<unknown> },
@@ -30,7 +34,10 @@ export function unconfirmedError(guard: string): Error {
   return new InvalidOptionError(`${guard}({ query })`, rule, "one whose result doesn't confirm the token");
 }
 
-/** The server puts this before a mark. The joined text is nowhere in the statement, and no driver converts it to a number. */
+/**
+ * The server puts this before a mark. The joined text is nowhere in the statement, and no driver converts it
+ * to a number.
+ */
 export const MARK_LABEL = "quorum-lock: mark ";
 const LABELED_MARK = new RegExp(`^${MARK_LABEL}(\\d+)$`);
 
@@ -55,7 +62,9 @@ export function markIn(result: unknown): number | undefined {
   );
 }
 
-/** Drivers and ORMs nest a column in a table, in a row, in the rows, and in an array or object around them. */
+/**
+ * Drivers and ORMs nest a column in a table, in a row, in the rows, and in an array or object around them.
+ */
 const MAX_DEPTH = 4;
 
 /** The first nested value for which `read` returns something. */

@@ -10,7 +10,10 @@ export interface ServerError {
   readonly message: string;
 }
 
-/** A guard has stopped waiting for its server. Callers only see this as the `cause` of an error that has a code. */
+/**
+ * A guard has stopped waiting for its server. Callers only see this as the `cause` of an error that has a
+ * code.
+ */
 export class NoReplyError extends Error {
   override readonly name: string = "NoReplyError";
 }

@@ -22,30 +22,34 @@ import {
 /** The methods that `postgresGuard` and `mysqlGuard` share. `Tx` has the driver's methods for statements. */
 export interface SqlGuard<Tx> {
   /**
-   * Runs `callback` in a transaction that only commits if no newer holder has committed one, and resolves to its
-   * result after the commit. If the callback throws, the transaction rolls back. A lease on an array of keys guards
-   * all of them. The isolation level is the session's default.
+   * Runs `callback` in a transaction that only commits if no newer holder has committed one, and resolves to
+   * its result after the commit. If the callback throws, the transaction rolls back. A lease on an array of
+   * keys guards all of them. The isolation level is the session's default.
    *
-   * **Only statements on `tx` are protected,** and guards don't nest, so pass `tx` to your helpers. Until the callback
-   * has succeeded, a call of any SQL guard fails, and rolls this transaction back. So does a statement that outlasts
-   * the callback, or that would end the transaction, such as COMMIT or MySQL's DDL. Savepoints work. Don't hide a
-   * commit in a procedure or a list of statements: that can only be noticed afterwards.
+   * **Only statements on `tx` are protected,** and guards don't nest, so pass `tx` to your helpers. Until the
+   * callback has succeeded, a call of any SQL guard fails, and rolls this transaction back. So does a
+   * statement that outlasts the callback, or that would end the transaction, such as COMMIT or MySQL's DDL.
+   * Savepoints work. Don't hide a commit in a procedure or a list of statements: that can only be noticed
+   * afterwards.
    *
-   * **It rolls back if the lease ends or its signal aborts,** because the callback may have stopped halfway. A plain
-   * `{ key, token }` is only checked for its token, so use that to record work that has already happened.
+   * **It rolls back if the lease ends or its signal aborts,** because the callback may have stopped halfway.
+   * A plain `{ key, token }` is only checked for its token, so use that to record work that has already
+   * happened.
    *
    * @throws OutcomeUnknownError if the transaction may have committed. **After any other error, it has not:**
-   * StaleTokenError, RolledBackError, GuardBlockedError, NoTransactionError, MarkTableMissingError, InvalidKeyError,
-   * InvalidOptionError, and the errors of the callback, the pool and the database, unchanged.
+   * StaleTokenError, RolledBackError, GuardBlockedError, NoTransactionError, MarkTableMissingError,
+   * InvalidKeyError, InvalidOptionError, and the errors of the callback, the pool and the database,
+   * unchanged.
    */
   transaction<T>(lease: LeaseLike | MultiLeaseLike, callback: (tx: Tx) => T | PromiseLike<T>): Promise<T>;
   /**
-   * Creates the table of marks, unless it exists. Several hosts may call it at once. Once the table exists, it needs
-   * no CREATE privilege.
+   * Creates the table of marks, unless it exists. Several hosts may call it at once. Once the table exists,
+   * it needs no CREATE privilege.
    *
-   * @throws MarkTableMissingError if only another schema or database has a table of that name, because a second table
-   * would let stale writes through. Say which one you mean with a qualified `table`. On MySQL, it only sees the
-   * tables on which its user has a privilege, so services with different default databases should always qualify it.
+   * @throws MarkTableMissingError if only another schema or database has a table of that name, because a
+   * second table would let stale writes through. Say which one you mean with a qualified `table`. On MySQL,
+   * it only sees the tables on which its user has a privilege, so services with different default databases
+   * should always qualify it.
    */
   createTable(): Promise<void>;
   /** The same marks, for `httpGuard`. */
@@ -55,8 +59,9 @@ export interface SqlGuard<Tx> {
 /** Says where a SQL guard stores its marks. */
 export interface MarksTableOptions {
   /**
-   * The table of marks, such as "shop.marks". Default "quorum_lock_marks". An unqualified name refers to PostgreSQL's
-   * `public` schema, regardless of `search_path`, or to the default database of a MySQL connection.
+   * The table of marks, such as "shop.marks". Default "quorum_lock_marks". An unqualified name refers to
+   * PostgreSQL's `public` schema, regardless of `search_path`, or to the default database of a MySQL
+   * connection.
    */
   readonly table?: string | undefined;
 }
@@ -64,15 +69,16 @@ export interface MarksTableOptions {
 /** Options for `postgresGuard` and `mysqlGuard`. */
 export interface SqlGuardOptions extends MarksTableOptions {
   /**
-   * The longest pause between two statements, in milliseconds. After that, the server ends the session and rolls back,
-   * so that a frozen holder can't block the next one. Default 10,000, and at most a day. MySQL and MariaDB round it up
-   * to whole seconds.
+   * The longest pause between two statements, in milliseconds. After that, the server ends the session and
+   * rolls back, so that a frozen holder can't block the next one. Default 10,000, and at most a day. MySQL
+   * and MariaDB round it up to whole seconds.
    */
   readonly idleTimeoutMs?: number | undefined;
   /**
-   * How long the guard waits for another transaction on the key before it throws `GUARD_BLOCKED`, in milliseconds. The
-   * default is `idleTimeoutMs` plus 5,000, which outlasts a frozen holder. A shorter lock timeout of the session takes
-   * precedence. MySQL and MariaDB round it up to whole seconds, and also apply it to the row locks of your statements.
+   * How long the guard waits for another transaction on the key before it throws `GUARD_BLOCKED`, in
+   * milliseconds. The default is `idleTimeoutMs` plus 5,000, which outlasts a frozen holder. A shorter lock
+   * timeout of the session takes precedence. MySQL and MariaDB round it up to whole seconds, and also apply
+   * it to the row locks of your statements.
    */
   readonly waitMs?: number | undefined;
 }
@@ -80,9 +86,10 @@ export interface SqlGuardOptions extends MarksTableOptions {
 /** Options for checking a token outside a guard's own transaction. */
 export interface TokenCheckOptions extends MarksTableOptions {
   /**
-   * How long the check waits for another holder's transaction before it throws `GUARD_BLOCKED`, in milliseconds.
-   * Default 5,000. A shorter lock timeout of the session takes precedence. MariaDB rounds it up to whole seconds.
-   * MySQL can't set it for one statement, and always uses `innodb_lock_wait_timeout` (50 s by default).
+   * How long the check waits for another holder's transaction before it throws `GUARD_BLOCKED`, in
+   * milliseconds. Default 5,000. A shorter lock timeout of the session takes precedence. MariaDB rounds it up
+   * to whole seconds. MySQL can't set it for one statement, and always uses `innodb_lock_wait_timeout` (50 s
+   * by default).
    */
   readonly waitMs?: number | undefined;
 }
@@ -105,7 +112,9 @@ export interface SqlDatabase<Tx> extends TransactionPool<Tx> {
   readonly table: string;
   /** Looks for a table with that name in every schema or database, and prefers our own. */
   findTable(): Promise<FoundTable | undefined>;
-  /** Creates the table. If its place depends on the connection, it looks again first, and obeys `mayCreate`. */
+  /**
+   * Creates the table. If its place depends on the connection, it looks again first, and obeys `mayCreate`.
+   */
   createTable(mayCreate: (found: FoundTable | undefined) => boolean): Promise<void>;
 }
 
@@ -114,8 +123,8 @@ export function sqlGuard<Tx>(database: SqlDatabase<Tx>, settings: SqlSettings): 
   function mayCreate(found: FoundTable | undefined): boolean {
     // `IF NOT EXISTS` fails without the CREATE privilege, even if the table exists.
     if (found?.isOurs === true) return false;
-    // Suppose that two services with different default databases write the same rows. If each had a table of its own,
-    // neither would see the other's marks.
+    // Suppose that two services with different default databases write the same rows. If each had a table of
+    // its own, neither would see the other's marks.
     if (found !== undefined && settings.schema === undefined)
       throw new MarkTableMissingError(database.table, { existingTable: found.name });
     return true;

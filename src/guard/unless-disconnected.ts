@@ -10,13 +10,16 @@ interface Ioredis {
   nodes?(): readonly Ioredis[];
 }
 
-/** The functions that reject a client's pending calls. They share one listener, because Node warns about more than ten. */
+/**
+ * The functions that reject a client's pending calls. They share one listener, because Node warns about more
+ * than ten.
+ */
 type PendingCalls = Set<(error: Error) => void>;
 const pendingByClient = new WeakMap<object, PendingCalls>();
 
 /**
- * Settles like `reply`, or rejects when the client loses its connection. ioredis would leave the call pending until it has
- * reconnected, and with `autoResendUnfulfilledCommands: false` forever.
+ * Settles like `reply`, or rejects when the client loses its connection. ioredis would leave the call pending
+ * until it has reconnected, and with `autoResendUnfulfilledCommands: false` forever.
  */
 export async function unlessDisconnected(client: object, reply: Promise<unknown>): Promise<unknown> {
   if (!("on" in client)) return reply;
@@ -39,8 +42,8 @@ function watch(client: Ioredis): PendingCalls {
   };
   onDisconnect(client, rejectAll);
 
-  // A Cluster redirects the calls of a node that has closed, so they settle, and calls to other nodes needn't fail. The exception
-  // is a node that reconnects by itself and then drops its calls.
+  // A Cluster redirects the calls of a node that has closed, so they settle, and calls to other nodes needn't
+  // fail. The exception is a node that reconnects by itself and then drops its calls.
   const watchNode = (node: Ioredis): void => {
     const { retryStrategy, autoResendUnfulfilledCommands } = node.options;
     if (typeof retryStrategy === "function" && !autoResendUnfulfilledCommands) onDisconnect(node, rejectAll);
@@ -50,7 +53,10 @@ function watch(client: Ioredis): PendingCalls {
   return pending;
 }
 
-/** ioredis also emits "close" for each failed dial. Nothing was sent then, so calls can stay in its offline queue. */
+/**
+ * ioredis also emits "close" for each failed dial. Nothing was sent then, so calls can stay in its offline
+ * queue.
+ */
 function onDisconnect(client: Ioredis, listener: () => void): void {
   let wasReady = client.status === "ready";
   client.on("ready", () => (wasReady = true));

@@ -12,8 +12,8 @@ import { optionNames } from "../core/errors/validate.js";
 /** Options for {@link instrumentLocker}. */
 export interface InstrumentationOptions {
   /**
-   * Maps a key to its group, such as `invoice:42` to `invoice`, for the metric attribute `dlock.group`. Groups beyond
-   * the first 100 are reported as "other". By default, all keys are counted together.
+   * Maps a key to its group, such as `invoice:42` to `invoice`, for the metric attribute `dlock.group`.
+   * Groups beyond the first 100 are reported as "other". By default, all keys are counted together.
    */
   readonly groupKey?: ((key: string) => string) | undefined;
   /** Default: the global provider. */
@@ -25,8 +25,9 @@ export interface InstrumentationOptions {
 const SCOPE = "quorum-lock";
 
 /**
- * Reports the metrics and spans of one or more lockers to OpenTelemetry. Start the SDK first: without one, this does
- * nothing. `docs/reference/events.md` lists the metrics. Returns a function that stops the reporting.
+ * Reports the metrics and spans of one or more lockers to OpenTelemetry. Start the SDK first: without one,
+ * this does nothing. `docs/reference/events.md` lists the metrics. Returns a function that stops the
+ * reporting.
  *
  * @example
  * ```ts

@@ -16,8 +16,8 @@ import { optionNames } from "../core/errors/validate.js";
 /** Options for {@link createMetricsExporter}. */
 export interface MetricsExporterOptions {
   /**
-   * Maps a key to its group, such as `invoice:42` to `invoice`, for the label `dlock_group`. Groups beyond the first
-   * 100 are reported as "other". By default, all keys are counted together.
+   * Maps a key to its group, such as `invoice:42` to `invoice`, for the label `dlock_group`. Groups beyond
+   * the first 100 are reported as "other". By default, all keys are counted together.
    */
   readonly groupKey?: ((key: string) => string) | undefined;
 }
@@ -33,8 +33,8 @@ export interface MetricsExporter {
 }
 
 /**
- * Starts collecting metrics from one or more lockers, and renders them in the Prometheus text format. `docs/reference/events.md`
- * lists them.
+ * Starts collecting metrics from one or more lockers, and renders them in the Prometheus text format.
+ * `docs/reference/events.md` lists them.
  *
  * @example
  * ```ts

@@ -11,10 +11,11 @@ import { resolvePollInterval } from "./schedule/job-poll.js";
 /** Options for `createJobs`. */
 export interface JobsOptions {
   /**
-   * How often the scheduled jobs are checked between runs, in milliseconds: from 1,000 to one day, or 0 for never.
-   * Default 10,000. It can't be changed while a job is scheduled.
+   * How often the scheduled jobs are checked between runs, in milliseconds: from 1,000 to one day, or 0 for
+   * never. Default 10,000. It can't be changed while a job is scheduled.
    *
-   * With 0 or more than 30,000, the locker closes its idle connections, so that a serverless database can sleep.
+   * With 0 or more than 30,000, the locker closes its idle connections, so that a serverless database can
+   * sleep.
    */
   readonly pollIntervalMs?: number | undefined;
 }
@@ -22,11 +23,12 @@ export interface JobsOptions {
 const OPTIONS = optionNames<JobsOptions>({ pollIntervalMs: true });
 
 /**
- * Returns the jobs of a locker. Every call with the same locker returns the same object. See `docs/jobs/scheduled-jobs.md`.
+ * Returns the jobs of a locker. Every call with the same locker returns the same object. See
+ * `docs/jobs/scheduled-jobs.md`.
  *
- * Closing the locker stops its schedules, and waits for running jobs for `drainMs`. After half of that time, the signal of each
- * running job with `retries` aborts with `SHUTDOWN`. Its lease stays valid. When the job returns, its run is handed over: another
- * host may resume it at once, and no retry is used up.
+ * Closing the locker stops its schedules, and waits for running jobs for `drainMs`. After half of that time,
+ * the signal of each running job with `retries` aborts with `SHUTDOWN`. Its lease stays valid. When the job
+ * returns, its run is handed over: another host may resume it at once, and no retry is used up.
  *
  * @example
  * ```ts
@@ -51,7 +53,10 @@ export function jobContextOf(locker: Locker): JobContext {
   return jobsOf(locker).context;
 }
 
-/** A second object wouldn't know of the first one's runs, and could start a job beside a run that has lost its lock. */
+/**
+ * A second object wouldn't know of the first one's runs, and could start a job beside a run that has lost its
+ * lock.
+ */
 function jobsOf(locker: Locker): LockerJobs {
   const internals = internalsOf(locker);
   return attachedJobs(locker) ?? attachJobs(locker, new LockerJobs(internals));

@@ -1,6 +1,6 @@
 /**
- * The conformance suite: the contract of `core/store/backend.ts` as test cases, for any adapter and any test runner. A
- * case resolves, or rejects with a {@link ConformanceFailure}.
+ * The conformance suite: the contract of `core/store/backend.ts` as test cases, for any adapter and any test
+ * runner. A case resolves, or rejects with a {@link ConformanceFailure}.
  */
 import { acquireCases } from "./conformance/acquire-cases.js";
 import { batchCases } from "./conformance/batch-cases.js";
@@ -25,8 +25,8 @@ export type { ConformanceCase, ConformanceContext } from "./conformance/case.js"
 export { ConformanceFailure } from "./conformance/check.js";
 
 /**
- * All conformance test cases. Run each one in a fresh context, and skip those for which {@link missingNeeds} returns a
- * non-empty list.
+ * All conformance test cases. Run each one in a fresh context, and skip those for which {@link missingNeeds}
+ * returns a non-empty list.
  */
 export const conformanceCases: readonly ConformanceCase[] = [
   ...acquireCases,

@@ -6,8 +6,8 @@ export type Random = () => number;
 const WARM_UP = 12;
 
 /**
- * Creates an sfc32 pseudorandom generator from an integer seed. Use it for simulations, never to generate owner ids for
- * real locks.
+ * Creates an sfc32 pseudorandom generator from an integer seed. Use it for simulations, never to generate
+ * owner ids for real locks.
  */
 export function seededRandom(seed: number): Random {
   let a = seed | 0;

@@ -9,11 +9,20 @@ import type { ConformanceCase, ConformanceContext } from "./conformance.js";
 /** A backend on an empty store, and the means to disturb that store. */
 export interface BackendUnderTest {
   readonly backend: Backend;
-  /** Deletes all of the store's data, including its metadata record. Without it, the cases on data loss are skipped. */
+  /**
+   * Deletes all of the store's data, including its metadata record. Without it, the cases on data loss are
+   * skipped.
+   */
   readonly wipe?: (() => Promise<void> | void) | undefined;
-  /** Restarts the server with its data, and resolves when it responds again. Without it, those cases are skipped. */
+  /**
+   * Restarts the server with its data, and resolves when it responds again. Without it, those cases are
+   * skipped.
+   */
   readonly restart?: (() => Promise<void> | void) | undefined;
-  /** False for a store whose reads report no wall clock, like etcd. The case that needs one is then skipped. Default true. */
+  /**
+   * False for a store whose reads report no wall clock, like etcd. The case that needs one is then skipped.
+   * Default true.
+   */
   readonly hasWallClock?: boolean | undefined;
   /** Called after the case, whether or not it has passed. */
   readonly close?: (() => Promise<void> | void) | undefined;
@@ -34,7 +43,9 @@ export interface ConformanceOptions {
 /** The names of the cases, by outcome. */
 export interface ConformanceReport {
   readonly passed: readonly string[];
-  /** These need a capability that the backend doesn't declare, its methods for jobs, or `wipe` or `restart`. */
+  /**
+   * These need a capability that the backend doesn't declare, its methods for jobs, or `wipe` or `restart`.
+   */
   readonly skipped: readonly string[];
 }
 
@@ -48,8 +59,8 @@ const OPTIONS = optionNames<ConformanceOptions>({
 });
 
 /**
- * Long enough that no lock or quarantine expires by accident. The clock skew is longer than a case takes, so that the
- * store doesn't clamp its proposals.
+ * Long enough that no lock or quarantine expires by accident. The clock skew is longer than a case takes, so
+ * that the store doesn't clamp its proposals.
  */
 const DEPLOYMENT: Deployment = {
   backends: 3,
@@ -62,12 +73,13 @@ const DEPLOYMENT: Deployment = {
 };
 
 /**
- * Checks that an adapter keeps the contract of `docs/internals/writing-an-adapter.md`. `makeBackend` is called for each
- * case, and must return a backend on an empty store, such as a new table or prefix. The cases wait for real locks to
- * expire, so a run can take minutes.
+ * Checks that an adapter keeps the contract of `docs/internals/writing-an-adapter.md`. `makeBackend` is
+ * called for each case, and must return a backend on an empty store, such as a new table or prefix. The cases
+ * wait for real locks to expire, so a run can take minutes.
  *
- * A case is only repeated, with a warning on the console, if the host was too slow for a check that has a time limit.
- * If any case fails, it rejects after the last one, with a {@link ConformanceFailure} that lists all failures.
+ * A case is only repeated, with a warning on the console, if the host was too slow for a check that has a
+ * time limit. If any case fails, it rejects after the last one, with a {@link ConformanceFailure} that lists
+ * all failures.
  *
  * @example
  * ```ts

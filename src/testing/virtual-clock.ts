@@ -30,7 +30,9 @@ export interface World {
 /** Wall time at true time 0: a day in 2027. */
 const START_MICROS = 1_800_000_000_000_000n;
 
-/** Each clock starts at a random value below this, which exposes code that compares instants of two processes. */
+/**
+ * Each clock starts at a random value below this, which exposes code that compares instants of two processes.
+ */
 const MAX_ZERO_MS = 1_000_000;
 
 /** The two clocks of one host. Each reading counts as activity. */

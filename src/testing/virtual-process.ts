@@ -8,17 +8,23 @@ import { createClocks, VirtualTimeError, type VirtualClockOptions, type World } 
 /** A simulated process, for a locker's `system` option. Its clocks and timers run at its own rate. */
 export interface VirtualProcess extends System {
   /**
-   * Suspends the host for `ms` of true time, which stops its monotonic clock and its timers. `nowIncludingSuspend()`
-   * includes the suspended time, and so does `now()` after the next `nowIncludingSuspend()`.
+   * Suspends the host for `ms` of true time, which stops its monotonic clock and its timers.
+   * `nowIncludingSuspend()` includes the suspended time, and so does `now()` after the next
+   * `nowIncludingSuspend()`.
    */
   suspend(ms: number): void;
   /** Blocks the event loop for `ms` of true time. Timers that were due fire at the end. */
   stall(ms: number): void;
   /** Sets the wall clock forward or back. Proposals never decrease. */
   jumpWall(ms: number): void;
-  /** Kills the process like `kill -9`: no timer fires, and {@link VirtualProcess.awake} never resolves again. */
+  /**
+   * Kills the process like `kill -9`: no timer fires, and {@link VirtualProcess.awake} never resolves again.
+   */
   crash(): void;
-  /** Resolves once the process is running, that is, neither stalled nor suspended. Pass it to `faulty` as `receive`. */
+  /**
+   * Resolves once the process is running, that is, neither stalled nor suspended. Pass it to `faulty` as
+   * `receive`.
+   */
   awake(): Promise<void>;
 }
 

@@ -1,4 +1,7 @@
-/** `examples/billing.mjs` on three processes and real PostgreSQL, with one fault after another and no operator. */
+/**
+ * `examples/billing.mjs` on three processes and real PostgreSQL, with one fault after another and no
+ * operator.
+ */
 import { spawn, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -32,7 +35,10 @@ interface Host {
   readonly name: string;
 }
 
-/** The example, with a run that is due in a few seconds and a shorter delay. Inside the project, it finds the package. */
+/**
+ * The example, with a run that is due in a few seconds and a shorter delay. Inside the project, it finds the
+ * package.
+ */
 function writeProgram(due: Date): string {
   const cron = `${due.getUTCSeconds()} ${due.getUTCMinutes()} ${due.getUTCHours()} ${due.getUTCDate()} * *`;
   const source = readFileSync(join(ROOT, "examples/billing.mjs"), "utf8");
@@ -53,7 +59,10 @@ function writeProgram(due: Date): string {
   return program;
 }
 
-/** A payment provider that honors idempotency keys. `onCharge` runs after a new charge, and before its response. */
+/**
+ * A payment provider that honors idempotency keys. `onCharge` runs after a new charge, and before its
+ * response.
+ */
 async function startProvider(onCharge: (count: number, host: string) => Promise<unknown> | undefined) {
   const charges = new Map<unknown, { readonly id: string; readonly customer: string }>();
   const provider = { charges, isDown: false, url: "" };
@@ -239,7 +248,8 @@ await describeWithServer("postgres", "the billing example", () => {
           return isMet(job?.succeededAt !== undefined);
         });
 
-      // The worst order: each host is stopped while it has the run. The new hosts come last, or one of them would keep it.
+      // The worst order: each host is stopped while it has the run. The new hosts come last, or one of them
+      // would keep it.
       for (const _ of old) {
         await watchUntil("a charge by a live host", () => hosts.get(charging ?? "")?.exitCode === null);
         const holder = hosts.get(charging ?? "") as ChildProcess;

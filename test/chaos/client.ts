@@ -112,8 +112,8 @@ const guardClient = new Redis({ host: "127.0.0.1", port: task.resources.redisPor
 guardClient.on("error", () => undefined);
 
 /**
- * A planted fault. The delay is counted in heartbeats, so that stalls add to it rather than excuse it. Delaying
- * the locker's timer would not do, because leases share that timer and restart it for one another.
+ * A planted fault. The delay is counted in heartbeats, so that stalls add to it rather than excuse it.
+ * Delaying the locker's timer would not do, because leases share that timer and restart it for one another.
  */
 async function callLate(listener: () => void): Promise<void> {
   for (let ms = 0; ms < PLANTED_DELAY_MS; ms += HEARTBEAT_MS) await sleep(HEARTBEAT_MS);

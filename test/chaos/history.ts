@@ -204,8 +204,8 @@ function leasesOf(lines: readonly Line[], { client, endedMs }: ClientFile): Leas
     }
     const lease = "lease" in line ? making.get(line.lease) : undefined;
     if (lease === undefined) continue;
-    // A client that was stopped before it could record an extension may find no validity left. That doesn't say when
-    // the lease ended, and counting it would make the client a holder for as long as it was stopped.
+    // A client that was stopped before it could record an extension may find no validity left. That doesn't
+    // say when the lease ended, and counting it would make the client a holder for as long as it was stopped.
     if (line.kind === "extended" && line.validUntilMs <= line.atMs) continue;
 
     if (line.kind === "acquired") lease.acquired = line;

@@ -1,5 +1,5 @@
-// A host with scheduled jobs, for scheduled-jobs.test.ts: node job-host.mjs '{"log", "label", "aheadMs", "urls",
-// "jobs"}'
+// A host with scheduled jobs, for scheduled-jobs.test.ts: node job-host.mjs '{"log", "label", "aheadMs",
+// "urls", "jobs"}'
 import { appendFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 

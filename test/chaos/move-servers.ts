@@ -1,7 +1,7 @@
 /**
- * Under load, the membership goes from one to three, to five and back to three, by the command. Each
- * time all clients are redeployed. With three or more members, servers are killed and restart empty, and clients
- * are stopped or killed.
+ * Under load, the membership goes from one to three, to five and back to three, by the command. Each time all
+ * clients are redeployed. With three or more members, servers are killed and restart empty, and clients are
+ * stopped or killed.
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";

@@ -1,4 +1,6 @@
-/** Porcupine and our own checkers read the same histories, each in its own way, and must see the same faults. */
+/**
+ * Porcupine and our own checkers read the same histories, each in its own way, and must see the same faults.
+ */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

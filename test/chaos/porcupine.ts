@@ -1,4 +1,6 @@
-/** A judge from outside: Porcupine, the checker of etcd's tests, reads the histories beside our own checkers. */
+/**
+ * A judge from outside: Porcupine, the checker of etcd's tests, reads the histories beside our own checkers.
+ */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { isCi } from "../../scripts/servers.mjs";
 import { runBounded } from "../../scripts/servers/run-bounded.mjs";

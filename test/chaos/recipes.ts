@@ -1,4 +1,7 @@
-/** What a client does beside single locks: several keys, a semaphore, readers and writers, a leader, scheduled runs. */
+/**
+ * What a client does beside single locks: several keys, a semaphore, readers and writers, a leader, scheduled
+ * runs.
+ */
 import type { Locker } from "../../src/index.js";
 import { createJobs } from "../../src/jobs/index.js";
 import type { Line } from "./history.js";
@@ -36,7 +39,9 @@ export function recipesOf(tools: Tools): Readonly<Record<Recipe, () => Promise<u
   const { keys, waitMs, nowMs, record } = tools;
   const named = (recipe: string): string => `${keys[0]}-${recipe}`;
 
-  /** Works under a lease, and records it as any other. Extensions are not recorded, since the work is short. */
+  /**
+   * Works under a lease, and records it as any other. Extensions are not recorded, since the work is short.
+   */
   async function workUnder(
     { key, token, signal, remainingMs }: Held,
     { recipe, attemptMs }: { readonly recipe: Recipe; readonly attemptMs: number },

@@ -1,6 +1,6 @@
 /**
- * Scheduled jobs on three machines that are killed at random, while all servers reboot and one clock is wrong. No
- * scheduled time starts twice or beside another one, and each that did not start is reported.
+ * Scheduled jobs on three machines that are killed at random, while all servers reboot and one clock is
+ * wrong. No scheduled time starts twice or beside another one, and each that did not start is reported.
  */
 import { spawn, type ChildProcess } from "node:child_process";
 import { once } from "node:events";

@@ -52,7 +52,10 @@ await describeWithAllServers(QUORUM, "the README's setup", () => {
   });
 });
 
-/** The mean of each server, and then that of the heap. Single samples depend on what is in flight or has just expired. */
+/**
+ * The mean of each server, and then that of the heap. Single samples depend on what is in flight or has just
+ * expired.
+ */
 async function meanBytesOfPhase(
   locker: Locker,
   servers: readonly RunningServer[],

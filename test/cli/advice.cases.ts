@@ -11,7 +11,9 @@ type Query = (url: string, sql: string) => Promise<unknown>;
 
 interface Obstacle {
   readonly name: string;
-  /** Statements that an administrator runs before and after a fully privileged client takes the first lock. */
+  /**
+   * Statements that an administrator runs before and after a fully privileged client takes the first lock.
+   */
   readonly before?: string;
   readonly after?: string;
   /** The application's user, with a password if there is one. Default: the administrator. */

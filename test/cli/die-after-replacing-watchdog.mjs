@@ -1,4 +1,5 @@
-// Preloaded into quorum-lock. Kills it after it has spawned a second watchdog, but before it can write to that one.
+// Preloaded into quorum-lock. Kills it after it has spawned a second watchdog, but before it can write to
+// that one.
 import childProcess from "node:child_process";
 import { syncBuiltinESMExports } from "node:module";
 

@@ -1,4 +1,6 @@
-/** Common mistakes and failures: the last line names the cause and the fix, and following it gets the lock. */
+/**
+ * Common mistakes and failures: the last line names the cause and the fix, and following it gets the lock.
+ */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { connect, type AddressInfo, type Server } from "node:net";

@@ -1,4 +1,5 @@
-// What an operator sees and does around restarts: the first minute on new servers, and a rolling restart of idle ones.
+// What an operator sees and does around restarts: the first minute on new servers, and a rolling restart of
+// idle ones.
 import { expect } from "vitest";
 import { initServers } from "../tools/init-servers.js";
 import { DOCUMENTED_ACL as aclLines } from "../tools/servers/documented-acl.js";

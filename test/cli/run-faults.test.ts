@@ -39,8 +39,8 @@ await describeWithServer("redis-7", "quorum-lock run under faults", (server) => 
         await waitUntil({ what: `the end of ${key}`, timeoutMs: 60_000 }, async () =>
           left.test(run.stderr()),
         );
-        // The surviving process holds the output pipe open, so the run only appears to finish once that process is
-        // gone.
+        // The surviving process holds the output pipe open, so the run only appears to finish once that
+        // process is gone.
         process.kill(Number(run.stdout()), "SIGKILL");
         await run.exited;
         expect(await servers[0]?.cli("KEYS", `*${key}*:l`), key).not.toEqual([]);

@@ -27,7 +27,10 @@ export interface RunningCli {
   /** The exit code; -1 after a signal. Rejects after a time limit. */
   readonly exited: Promise<number>;
   stdout(): string;
-  /** Without the line that says after a second what the first lock waits for, since most tests use new servers. */
+  /**
+   * Without the line that says after a second what the first lock waits for, since most tests use new
+   * servers.
+   */
   stderr(): string;
   /** The JSON lines of `--log-level`. */
   log(): LogLine[];

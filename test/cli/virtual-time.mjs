@@ -1,5 +1,5 @@
-// Preload this to run a command in virtual time: the clocks stand still until it has nothing left to do, and then jump to
-// its next timer. With TIME_STANDS_STILL, they never move.
+// Preload this to run a command in virtual time: the clocks stand still until it has nothing left to do, and
+// then jump to its next timer. With TIME_STANDS_STILL, they never move.
 const startedMs = Date.now();
 const timers = new Set();
 let nowMs = 0;

@@ -1,8 +1,9 @@
 /**
  * Decides whether a store keeps locks, counters and job records for as long as the model does.
  *
- * A real server executes a request at some moment between the request and the reply. The model executes it at the
- * first of these moments, so their times may differ by the measured round trips, and by what the store declares.
+ * A real server executes a request at some moment between the request and the reply. The model executes it at
+ * the first of these moments, so their times may differ by the measured round trips, and by what the store
+ * declares.
  */
 import type { MemoryClock } from "../../src/backends/memory.js";
 import type { BackendSession, Deployment, KeyRecord } from "../../src/core/store/backend.js";
@@ -13,11 +14,17 @@ export type RecordKind = "counter" | "job";
 
 /** When a server will delete its records. No reply shows that, so the tests ask the server itself. */
 export interface Expiries {
-  /** Infinity for a record that is never deleted, and 0 for a missing one. Undefined if `inspect` shows the same value. */
+  /**
+   * Infinity for a record that is never deleted, and 0 for a missing one. Undefined if `inspect` shows the
+   * same value.
+   */
   leftMs(kind: RecordKind, name: string): Promise<number | undefined> | undefined;
   /** How much longer than `wantedMs` the store may keep a record. Default 0. */
   readonly surplusMs?: (kind: RecordKind, wantedMs: number, deployment: Deployment) => number;
-  /** For a store that rounds a lock's remaining time again whenever it rewrites the lock: by how much. Default 0. */
+  /**
+   * For a store that rounds a lock's remaining time again whenever it rewrites the lock: by how much.
+   * Default 0.
+   */
   readonly roundsRewritesMs?: number;
 }
 
@@ -40,7 +47,9 @@ const ROUNDING_MS = 3;
 /** The SQL stores write the year 9999 for "never". */
 const NEVER_MS = Date.UTC(9999, 0);
 
-/** For {@link Expiries.leftMs}, from a stored time of day. Null means never, and undefined a missing record. */
+/**
+ * For {@link Expiries.leftMs}, from a stored time of day. Null means never, and undefined a missing record.
+ */
 export function msUntil(stored: unknown): number {
   if (stored === undefined) return 0;
   return stored === null || Number(stored) >= NEVER_MS ? Infinity : Number(stored) - Date.now();
@@ -58,8 +67,8 @@ export class ExpiryJudge {
   readonly #isExact: boolean;
   readonly #expiries: Expiries | undefined;
   /**
-   * By key. The model starts a counter's retention at the release. A store may count it from the lock's expiry instead
-   * (`held-locks.ts`), which is later by at most this much.
+   * By key. The model starts a counter's retention at the release. A store may count it from the lock's
+   * expiry instead (`held-locks.ts`), which is later by at most this much.
    */
   readonly #longestLocksMs = new Map<string, number>();
   /** By the model. */
@@ -95,7 +104,10 @@ export class ExpiryJudge {
     return [reply, this.#lastReplyMs];
   }
 
-  /** Whether the store's answer to the last request is that of the model. The answer to an `inspect` has a `key`. */
+  /**
+   * Whether the store's answer to the last request is that of the model. The answer to an `inspect` has a
+   * `key`.
+   */
   agree(is: Times, should: Times): boolean {
     const untimed = { remainingMs: undefined, lockedMs: undefined, counterLeftMs: undefined };
     if (text({ ...is, ...untimed }) !== text({ ...should, ...untimed })) return false;
@@ -114,7 +126,9 @@ export class ExpiryJudge {
     return is.counterLeftMs === undefined || this.#counterFits(is.counterLeftMs, wanted);
   }
 
-  /** True while the model has dropped a counter that the store may still have. Either answer is right then. */
+  /**
+   * True while the model has dropped a counter that the store may still have. Either answer is right then.
+   */
   mayOutlastModel(key: string, { counter }: KeyRecord): boolean {
     const untilMs = (this.#countersUntilMs.get(key) ?? -Infinity) + (this.#longestLocksMs.get(key) ?? 0);
     return counter === 0n && this.#context.nowMs() <= untilMs + ROUNDING_MS;
@@ -135,7 +149,10 @@ export class ExpiryJudge {
     });
   }
 
-  /** Throws unless the server will delete the counters and the job records with these names when the model does. */
+  /**
+   * Throws unless the server will delete the counters and the job records with these names when the model
+   * does.
+   */
   async checkStored(keys: readonly string[], model: BackendSession): Promise<void> {
     const leftMsOf = async (kind: RecordKind, name: string): Promise<number | undefined> =>
       (await this.timed(async () => this.#expiries?.leftMs(kind, name)))[0];
@@ -170,7 +187,8 @@ export class ExpiryJudge {
     if (isMs === undefined || shouldMs === undefined || shouldMs === Infinity) return isMs === shouldMs;
     if (this.#isExact) return shouldMs - Math.min(1, surplusMs) <= isMs && isMs <= shouldMs + surplusMs;
 
-    // With a coarse clock, a store reports the least time that may be left, so `lateByMs` applies in both directions.
+    // With a coarse clock, a store reports the least time that may be left, so `lateByMs` applies in both
+    // directions.
     const { earlyByMs, lateByMs } = this.#context.capabilities;
     const roundingMs =
       ROUNDING_MS + (this.#expiries?.roundsRewritesMs ?? 0) * Math.max(0, ...this.#rewrites.values());

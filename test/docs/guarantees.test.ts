@@ -1,8 +1,9 @@
 /**
  * The tables in `docs/locking/guarantees.md` are true, and every pause is read from that page.
  *
- * The locker runs in virtual time, on memory backends with the capabilities of the real adapters. So this shows what the
- * locker does once an adapter has reported an event. `test/stores` shows that the adapters detect those events.
+ * The locker runs in virtual time, on memory backends with the capabilities of the real adapters. So this
+ * shows what the locker does once an adapter has reported an event. `test/stores` shows that the adapters
+ * detect those events.
  */
 import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
@@ -19,7 +20,8 @@ import { ANY_DEPLOYMENT, drain } from "../unit/core/locker/stage.js";
 /**
  * - "intact": the server comes back with everything, under the same origin.
  * - "promoted": it has everything, and a new origin that names the old one as its predecessor.
- * - "behind": it has its metadata record but a new origin, and lacks the latest writes, like a replica or a snapshot.
+ * - "behind": it has its metadata record but a new origin, and lacks the latest writes, like a replica or a
+ *   snapshot.
  * - "empty": it has nothing.
  * - "flushed": it has nothing, and its uptime doesn't show that.
  * - "restarted": intact if it is durable, and otherwise empty.
@@ -27,7 +29,10 @@ import { ANY_DEPLOYMENT, drain } from "../unit/core/locker/stage.js";
 type Return = "restarted" | "intact" | "promoted" | "behind" | "empty" | "flushed";
 
 interface Setup {
-  /** The variants of the setup. One with different stores lists them, in the order in which events affect them. */
+  /**
+   * The variants of the setup. One with different stores lists them, in the order in which events affect
+   * them.
+   */
   readonly urls: readonly string[];
   readonly servers: number;
   /** For each row of the table: how the affected servers come back, and how many they are. */
@@ -176,7 +181,9 @@ describe.each(Object.entries(SETUPS))("%s", (heading, { urls, servers, events })
 });
 
 describe("a durable server that crashes while a run is being claimed", () => {
-  /** Each message takes a millisecond, so these crashes fall before, between and after the steps of a start. */
+  /**
+   * Each message takes a millisecond, so these crashes fall before, between and after the steps of a start.
+   */
   const CRASHES_MS = Array.from({ length: 10 }, (_, ms) => ms + 0.25);
 
   /** The time of the crash counts from when `start` resolves. */

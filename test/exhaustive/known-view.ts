@@ -1,6 +1,6 @@
 /**
- * A view of `core/protocol/membership-view.ts`, with its transitions cached. The search meets the same few thousand views
- * millions of times. This file adds no rules: every answer comes from the shipped functions.
+ * A view of `core/protocol/membership-view.ts`, with its transitions cached. The search meets the same few
+ * thousand views millions of times. This file adds no rules: every answer comes from the shipped functions.
  */
 import { broken } from "../../src/core/protocol/assert.js";
 import * as rules from "../../src/core/protocol/membership-view.js";

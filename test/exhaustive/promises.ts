@@ -1,4 +1,6 @@
-/** What the membership rules promise to clients with identical endpoint lists, as questions about one state. */
+/**
+ * What the membership rules promise to clients with identical endpoint lists, as questions about one state.
+ */
 import { expect, test } from "vitest";
 import { quorumOf } from "../../src/core/protocol/membership.js";
 import { majority } from "../../src/core/protocol/quorum.js";
@@ -9,7 +11,10 @@ export function hasTwoHolders({ clients }: World): boolean {
   return clients.every(({ holdsLock }) => holdsLock);
 }
 
-/** A client that has joined needs only a quorum of its own deployment and a majority of its list, whatever the others store. */
+/**
+ * A client that has joined needs only a quorum of its own deployment and a majority of its list, whatever the
+ * others store.
+ */
 function stopsRunningClient(world: World): boolean {
   return world.clients.some((client) => {
     const quorum = client.joined === undefined ? undefined : healthyQuorum(world, client, client.joined);
@@ -30,7 +35,10 @@ function stopsNewProcess(world: World): boolean {
   });
 }
 
-/** The positions of a bare quorum of the deployment that is in service; undefined if there is none, or the lock is taken. */
+/**
+ * The positions of a bare quorum of the deployment that is in service; undefined if there is none, or the
+ * lock is taken.
+ */
 function healthyQuorum(world: World, { list }: Client, deployment: string): readonly number[] | undefined {
   if (world.clients.some(({ holdsLock }) => holdsLock)) return undefined;
 
@@ -62,7 +70,10 @@ const PROMISES = {
   "a new process is stopped": stopsNewProcess,
 };
 
-/** Registers one test for each of the bounds. A failure shows the promise, and a shortest history that breaks it. */
+/**
+ * Registers one test for each of the bounds. A failure shows the promise, and a shortest history that breaks
+ * it.
+ */
 export function itKeepsThePromises(all: readonly Bounds[]): void {
   test.for(all)("identical lists share one lock and need only a quorum: %j", (bounds) => {
     let broken: string | undefined;

@@ -1,4 +1,7 @@
-/** A breadth-first search through every history of a small world, so the first history that it finds is a shortest one. */
+/**
+ * A breadth-first search through every history of a small world, so the first history that it finds is a
+ * shortest one.
+ */
 import {
   isFounder,
   newClient,
@@ -18,8 +21,8 @@ export interface Bounds {
   /** The endpoint lists of the clients P and Q. */
   readonly lists: readonly [List, List];
   /**
-   * "cron": Q is a new process for every acquire, so only P has a past. That makes the world small enough to visit
-   * all of its states. "service": both clients keep running.
+   * "cron": Q is a new process for every acquire, so only P has a past. That makes the world small enough to
+   * visit all of its states. "service": both clients keep running.
    */
   readonly q: "cron" | "service";
   /** How many times a server may restart empty, in total. */
@@ -28,9 +31,14 @@ export interface Bounds {
   readonly swaps?: number;
   /** How many bootstraps may be interrupted. Default 0. */
   readonly interruptions?: number;
-  /** Restarts show in the uptime, but holders may miss the pause, spares restart too, and any swap is allowed. */
+  /**
+   * Restarts show in the uptime, but holders may miss the pause, spares restart too, and any swap is allowed.
+   */
   readonly isHostile?: boolean;
-  /** A quorum is enough for a lock. The majority of the list would hide bugs in the rules that protect other lists. */
+  /**
+   * A quorum is enough for a lock. The majority of the list would hide bugs in the rules that protect other
+   * lists.
+   */
   readonly ignoresList?: boolean;
   /** The longest history. Default: any length, so that the search visits all states. */
   readonly steps?: number;
@@ -118,8 +126,9 @@ function* stepsFrom(world: World, bounds: Bounds): Generator<Step> {
 }
 
 /**
- * Assumption A6 excludes that a server loses its address and its data at once, so holders notice a swap before the next
- * restart. A client that finds its members' addresses empty starts over, so nothing is promised to it until it rejoins.
+ * Assumption A6 excludes that a server loses its address and its data at once, so holders notice a swap
+ * before the next restart. A client that finds its members' addresses empty starts over, so nothing is
+ * promised to it until it rejoins.
  */
 function* swapsIn(world: World): Generator<Step> {
   if (!world.isHostile && world.servers.some(({ isPausing }) => isPausing)) return;

@@ -1,10 +1,10 @@
 /**
- * A small world for the membership rules: a few servers, two clients that want the same lock, and passing processes
- * that bootstrap whichever servers they find empty.
+ * A small world for the membership rules: a few servers, two clients that want the same lock, and passing
+ * processes that bootstrap whichever servers they find empty.
  *
- * An acquire is one atomic step here, in which any subset of the servers replies in any order. Time passes in two
- * steps: the bootstrap pause and the quarantine. During both, a holder reaches all of its servers (assumption A5).
- * Reconfiguration and forced bootstraps are left to the TLA+ specification.
+ * An acquire is one atomic step here, in which any subset of the servers replies in any order. Time passes in
+ * two steps: the bootstrap pause and the quarantine. During both, a holder reaches all of its servers
+ * (assumption A5). Reconfiguration and forced bootstraps are left to the TLA+ specification.
  */
 import { endpointAt, initialView, isKnownSpare } from "../../src/core/protocol/membership-view.js";
 import { isEnough, majority } from "../../src/core/protocol/quorum.js";
@@ -18,7 +18,10 @@ import {
 } from "../../src/core/protocol/membership.js";
 import { KnownView, type Status } from "./known-view.js";
 
-/** Servers are named A, B, C, after their first addresses. A list such as "AB" has these addresses, and "ab" aliases. */
+/**
+ * Servers are named A, B, C, after their first addresses. A list such as "AB" has these addresses, and "ab"
+ * aliases.
+ */
 export type List = string;
 
 export interface Server extends Status {
@@ -33,7 +36,9 @@ export interface Client {
   readonly list: List;
   readonly known: KnownView;
   readonly holdsLock: boolean;
-  /** The deployment in which it has won with a reply from every endpoint, for as long as it follows that one. */
+  /**
+   * The deployment in which it has won with a reply from every endpoint, for as long as it follows that one.
+   */
   readonly joined: string | undefined;
 }
 
@@ -49,7 +54,10 @@ export interface World {
   readonly clients: readonly Client[];
 }
 
-/** The positions in a client's list that reply to one acquire, in the order of their replies. The others are silent. */
+/**
+ * The positions in a client's list that reply to one acquire, in the order of their replies. The others are
+ * silent.
+ */
 export type Replies = readonly number[];
 
 export function newServer(name: string, restarts = 0): Server {
@@ -107,7 +115,9 @@ export class Turn {
     return { ...this.#before, servers: this.#servers, clients };
   }
 
-  /** Asks the servers, repairs them, and bootstraps them if all are empty. That is all a passing process does. */
+  /**
+   * Asks the servers, repairs them, and bootstraps them if all are empty. That is all a passing process does.
+   */
   connect(): this {
     this.#askAndRepair();
 

@@ -1,4 +1,7 @@
-/** One bug for each rule about member ids, addresses and leftovers. `nightly/address-rules.test.ts` must find them all. */
+/**
+ * One bug for each rule about member ids, addresses and leftovers. `nightly/address-rules.test.ts` must find
+ * them all.
+ */
 import type { Edit } from "./edit.js";
 
 const MEMBERSHIP = "src/core/protocol/membership";

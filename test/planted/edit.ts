@@ -6,7 +6,9 @@ export interface Edit {
   /** Must occur exactly once. Whitespace, comments and trailing commas are ignored. */
   readonly find: string;
   readonly put: string;
-  /** For code inside string literals, such as Lua: `find` is matched verbatim, and must occur this many times. */
+  /**
+   * For code inside string literals, such as Lua: `find` is matched verbatim, and must occur this many times.
+   */
   readonly inStrings?: number;
 }
 
@@ -20,7 +22,10 @@ const TOKEN = /\/\/.*|\/\*[\s\S]*?\*\/|"(?:\\.|[^"\\\n])*"|[\w$]+|\S/g;
 const COMMENT = /^\/[/*]/;
 const CLOSING_BRACKET = /^[)\]}]$/;
 
-/** Returns the edited source. Throws unless the edit matches exactly once, so that no bug silently tests nothing. */
+/**
+ * Returns the edited source. Throws unless the edit matches exactly once, so that no bug silently tests
+ * nothing.
+ */
 export function applyEdit(source: string, { file, find, put, inStrings }: Edit): string {
   if (inStrings !== undefined) {
     const parts = source.split(find);

@@ -1,4 +1,7 @@
-/** Bugs in the rules for requests that arrive late. Random simulations rarely reach the histories that need these rules. */
+/**
+ * Bugs in the rules for requests that arrive late. Random simulations rarely reach the histories that need
+ * these rules.
+ */
 import type { BugWithHistory } from "./membership-bugs.js";
 
 const ATTEMPT = "src/core/locker/vote/attempt";

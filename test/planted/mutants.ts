@@ -1,6 +1,6 @@
 /**
- * Planted bugs. Each removes one rule of the protocol from the production source, and the simulation must find it
- * within the stated number of worlds. `npm run check` verifies that every edit still applies.
+ * Planted bugs. Each removes one rule of the protocol from the production source, and the simulation must
+ * find it within the stated number of worlds. `npm run check` verifies that every edit still applies.
  */
 import type { Edit } from "./edit.js";
 import type { ProfileName } from "../simulation/profiles.js";

@@ -5,7 +5,10 @@ import { applyEdit } from "./edit.js";
 import type * as Judge from "../simulation/judge.js";
 import type { Mutant } from "./mutants.js";
 
-/** The compiled tree that this file is part of. `scripts/compile.mjs` puts it two levels below the project root. */
+/**
+ * The compiled tree that this file is part of. `scripts/compile.mjs` puts it two levels below the project
+ * root.
+ */
 const COMPILED = new URL("../../", import.meta.url);
 const ROOT = new URL("../../", COMPILED);
 

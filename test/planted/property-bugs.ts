@@ -1,4 +1,7 @@
-/** At least one bug for each property in `test/properties`. `nightly/property-rules.test.ts` expects that property to find it. */
+/**
+ * At least one bug for each property in `test/properties`. `nightly/property-rules.test.ts` expects that
+ * property to find it.
+ */
 import type { Property } from "../properties/properties.js";
 import type { Edit } from "./edit.js";
 

@@ -1,4 +1,7 @@
-/** One bug for each rule about volatile servers that restart. Each names the incident of `restart-world.ts` that finds it. */
+/**
+ * One bug for each rule about volatile servers that restart. Each names the incident of `restart-world.ts`
+ * that finds it.
+ */
 import type { Incident } from "../simulation/restart-world.js";
 import type { BugWithHistory } from "./membership-bugs.js";
 

@@ -13,7 +13,10 @@ interface Report {
   }[];
 }
 
-/** The titles of the tests that failed. An edit that does not fit fails a whole file, and so none of its tests. */
+/**
+ * The titles of the tests that failed. An edit that does not fit fails a whole file, and so none of its
+ * tests.
+ */
 export async function failedWith(...args: Parameters<typeof failuresWith>): Promise<readonly string[]> {
   return (await failuresWith(...args)).map(({ title }) => title);
 }

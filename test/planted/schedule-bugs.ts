@@ -87,7 +87,10 @@ export const SCHEDULE_BUGS: Readonly<Record<string, readonly Edit[]>> = {
   ],
 };
 
-/** These only show after a forced release, which `unit/jobs/run/slow/start.test.ts` tries at every step of a start. */
+/**
+ * These only show after a forced release, which `unit/jobs/run/slow/start.test.ts` tries at every step of a
+ * start.
+ */
 export const FENCE_BUGS: Readonly<Record<string, readonly Edit[]>> = {
   "an attempt gives way to a higher fence": [
     { file: "src/jobs/rules/start-rules", find: "record.fence > revision", put: "false" },

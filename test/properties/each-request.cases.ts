@@ -1,6 +1,6 @@
 /**
- * Fails each request in turn, as SQLite's tests do with I/O errors (https://sqlite.org/testing.html, section 3.2). A short
- * scenario is played once for every request that it sends, and for each way to fail it.
+ * Fails each request in turn, as SQLite's tests do with I/O errors (https://sqlite.org/testing.html, section
+ * 3.2). A short scenario is played once for every request that it sends, and for each way to fail it.
  */
 import { expect, test } from "vitest";
 import { violationsOf } from "./properties.js";
@@ -139,7 +139,8 @@ export const RECONFIGURATION = {
     members: 1,
     steps: [
       { call: "changeServers", host: 3 },
-      // The job needs a spare, so it can't start during their quarantine. Polling through all of it would double the requests.
+      // The job needs a spare, so it can't start during their quarantine. Polling through all of it would
+      // double the requests.
       { call: "runOnce", afterMs: 31_500 },
       { ...rival, afterMs: 8_500 },
     ],
@@ -149,8 +150,8 @@ export const RECONFIGURATION = {
 export interface Thoroughness {
   readonly failures: readonly (keyof typeof FAILURES)[];
   /**
-   * Every play ends by using each majority in turn, but the first one may repair what the others would have missed.
-   * Default: the first majority changes from one request to the next.
+   * Every play ends by using each majority in turn, but the first one may repair what the others would have
+   * missed. Default: the first majority changes from one request to the next.
    */
   readonly startsWithEachMajority?: boolean;
   readonly servers?: readonly ServerPlan[];

@@ -14,9 +14,14 @@ export interface History {
   /** Each event, warning or result that says that a job's run was not started. */
   readonly skipReports: { readonly job: string; readonly atMs: number }[];
   readonly faults: StruckFault[];
-  /** Valid leases whose key some majority of the servers would have granted before their end. See `world/audit.ts`. */
+  /**
+   * Valid leases whose key some majority of the servers would have granted before their end. See
+   * `world/audit.ts`.
+   */
   readonly unprotected: string[];
-  /** Locks that were still on a server, although nobody wanted them and their host could have released them. */
+  /**
+   * Locks that were still on a server, although nobody wanted them and their host could have released them.
+   */
   readonly leftovers: string[];
   /** Releases that reported success while the next caller could not have had the key. */
   readonly earlyReleases: string[];

@@ -34,7 +34,8 @@ export function itHoldsInRandomScenarios(calls: keyof typeof CALLS, numRuns: num
     );
     if (!failed) return addToSummary("properties", `${property}: ${numRuns} with ${calls}`);
 
-    // At its time limit, fast-check doesn't wait for the current scenario, and two scenarios can't share the process.
+    // At its time limit, fast-check doesn't wait for the current scenario, and two scenarios can't share the
+    // process.
     await Promise.allSettled([playing]);
     if (counterexample === null)
       throw new Error(`fast-check stopped after ${played} of ${numRuns} scenarios`);

@@ -1,8 +1,13 @@
-/** Judges the worlds of `address-world.ts`. `planted/nightly/address-rules.test.ts` plants bugs, and expects them to be found here. */
+/**
+ * Judges the worlds of `address-world.ts`. `planted/nightly/address-rules.test.ts` plants bugs, and expects
+ * them to be found here.
+ */
 import { expect, test } from "vitest";
 import { INCIDENT_NAMES, runAddressWorld } from "./address-world.js";
 
-/** The first worlds have one incident each. The others have every pair, on volatile and on durable servers. */
+/**
+ * The first worlds have one incident each. The others have every pair, on volatile and on durable servers.
+ */
 function incidentsOf(seed: number): readonly string[] {
   const { length } = INCIDENT_NAMES;
   const indexes = seed < length ? [seed] : [seed, Math.floor(seed / (2 * length))];
@@ -10,7 +15,8 @@ function incidentsOf(seed: number): readonly string[] {
 }
 
 export function itJudgesAddressWorlds(worlds: number): void {
-  // A wipe only leaves two deployments behind in about one world of ten, so it gets worlds of its own. Even seeds are durable.
+  // A wipe only leaves two deployments behind in about one world of ten, so it gets worlds of its own. Even
+  // seeds are durable.
   const wipeSeeds = Array.from({ length: Math.ceil(worlds / 10) }, (_, i) => 14 + 2 * i);
 
   test.each(wipeSeeds)(

@@ -1,7 +1,7 @@
 /**
- * The event queue of a simulated world. Events run in time order, and ties run in the order they were scheduled. It
- * behaves like the queue of the published virtual time but avoids its allocations, because it handles millions of
- * events a minute.
+ * The event queue of a simulated world. Events run in time order, and ties run in the order they were
+ * scheduled. It behaves like the queue of the published virtual time but avoids its allocations, because it
+ * handles millions of events a minute.
  */
 
 /** A scheduled event. */

@@ -1,4 +1,6 @@
-/** The worlds on the pages end as their text says. `test/docs/nightly/site/` tests the page that plays them. */
+/**
+ * The worlds on the pages end as their text says. `test/docs/nightly/site/` tests the page that plays them.
+ */
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { createPlayer, type Player } from "../../docs/.vitepress/simulator/player.js";

@@ -1,4 +1,7 @@
-/** The same seed gives the same trace, byte for byte; `npm run test:newest-node` compares two versions of Node. */
+/**
+ * The same seed gives the same trace, byte for byte; `npm run test:newest-node` compares two versions of
+ * Node.
+ */
 import { expect, test } from "vitest";
 import type { Drain } from "./drain.js";
 import { judge } from "./judge.js";
@@ -17,7 +20,9 @@ export async function trace(seed: number, name: ProfileName, drain?: Drain): Pro
   return lines;
 }
 
-/** "turn" waits for a turn of the event loop at each event; "tick" is the cheap way that all other tests use. */
+/**
+ * "turn" waits for a turn of the event loop at each event; "tick" is the cheap way that all other tests use.
+ */
 export function itIsDeterministicIn(names: readonly ProfileName[]): void {
   test.each(names)("determines a whole world of profile %s, however promises are drained", async (name) => {
     const first = await trace(3, name, "tick");

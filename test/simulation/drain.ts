@@ -1,7 +1,7 @@
 /**
- * Lets promises settle between two events of virtual time. A world is a generator that yields whenever time should
- * pass. Its runner drains the microtask queue before each event and after the last one, in one of two ways. Both
- * handle promise chains of any length, and a test compares their traces.
+ * Lets promises settle between two events of virtual time. A world is a generator that yields whenever time
+ * should pass. Its runner drains the microtask queue before each event and after the last one, in one of two
+ * ways. Both handle promise chains of any length, and a test compares their traces.
  */
 
 /** An interval of virtual time. Each call runs the next event, and returns false when none is left. */
@@ -10,17 +10,23 @@ export type Stretch = () => boolean;
 /** A world in progress, which yields intervals of time and returns its outcome. */
 export type Running<T> = Generator<Stretch, T, void>;
 
-/** Drains the microtask queue and reports unhandled rejections; undefined if this Node version has no such call. */
+/**
+ * Drains the microtask queue and reports unhandled rejections; undefined if this Node version has no such
+ * call.
+ */
 type Tick = (() => void) | undefined;
 
 /**
- * What Node itself runs between two timers. It is undocumented, but exists from Node 0.x to 26 and takes 0.1 µs,
- * whereas a turn of the event loop costs more than a simulated event.
+ * What Node itself runs between two timers. It is undocumented, but exists from Node 0.x to 26 and takes 0.1
+ * µs, whereas a turn of the event loop costs more than a simulated event.
  */
 const found: unknown = Reflect.get(process, "_tickCallback");
 const tick: Tick = typeof found === "function" ? () => Reflect.apply(found, process, []) : undefined;
 
-/** How to drain. "turn" uses one turn of the event loop per event, which is slow but needs only documented APIs. */
+/**
+ * How to drain. "turn" uses one turn of the event loop per event, which is slow but needs only documented
+ * APIs.
+ */
 export type Drain = "tick" | "turn";
 
 /** The cheapest way that this Node offers. */

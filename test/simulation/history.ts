@@ -12,7 +12,9 @@ interface Assumptions {
   readonly wallClocksAgree: boolean;
   /** Locks expire by clocks within the drift bound, not at arbitrary moments. */
   readonly expiryByClock: boolean;
-  /** Another backend survived every data loss, so no deployment was bootstrapped again while locks were held. */
+  /**
+   * Another backend survived every data loss, so no deployment was bootstrapped again while locks were held.
+   */
   readonly somethingRemembers: boolean;
   /** No operator moves the deployment to other servers, which leaves a dead holder's lock behind. */
   readonly sameServers: boolean;
@@ -49,7 +51,9 @@ export interface LeaseRecord {
   overAtMs: number;
 }
 
-/** A long or detached lock that isn't kept alive, and so must last for exactly its TTL unless it is released. */
+/**
+ * A long or detached lock that isn't kept alive, and so must last for exactly its TTL unless it is released.
+ */
 export interface LongLockRecord {
   readonly lease: LeaseRecord;
   readonly ttlMs: number;
@@ -310,8 +314,8 @@ export function isValidAt(lease: Pick<LeaseRecord, "ends" | "probe" | "overAtMs"
 }
 
 /**
- * Whether the lease is valid and not revoked. A holder doesn't learn of a revocation at once, so its own view no
- * longer counts.
+ * Whether the lease is valid and not revoked. A holder doesn't learn of a revocation at once, so its own view
+ * no longer counts.
  */
 export function isHeldAt(history: Pick<History, "forced">, lease: LeaseRecord, trueMs: number): boolean {
   if (!isValidAt(lease, trueMs)) return false;
@@ -326,7 +330,10 @@ export function leaseText({ id, client, token, wonAtMs }: LeaseRecord): string {
   return `lease ${id} of ${client} with token ${token}, won at ${wonAtMs.toFixed(3)} ms`;
 }
 
-/** The keys of `CHECKERS`. Mutants name the checkers that must find them, so a violation must carry the same name. */
+/**
+ * The keys of `CHECKERS`. Mutants name the checkers that must find them, so a violation must carry the same
+ * name.
+ */
 export type CheckerName =
   | "exclusion"
   | "tokens"

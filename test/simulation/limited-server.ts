@@ -1,4 +1,7 @@
-/** A server that can be busy, distant, slow to commit or paused. Hosts reach it through the real connection layer. */
+/**
+ * A server that can be busy, distant, slow to commit or paused. Hosts reach it through the real connection
+ * layer.
+ */
 import type { Link } from "../../src/backends/connection/link.js";
 import type { PooledConnection } from "../../src/backends/connection/pool.js";
 import { memory } from "../../src/backends/memory.js";
@@ -46,9 +49,14 @@ const RECHECK_MS = 250;
 export class LimitedServer {
   readonly backend: Backend;
   dials = 0;
-  /** The most connections that the server has had at once. It keeps an abandoned one until its statement has ended. */
+  /**
+   * The most connections that the server has had at once. It keeps an abandoned one until its statement has
+   * ended.
+   */
   mostConnections = 0;
-  /** The most statements that have waited for a commit at once. In a pool, each has a connection of its own. */
+  /**
+   * The most statements that have waited for a commit at once. In a pool, each has a connection of its own.
+   */
   mostCommitting = 0;
   #committing = 0;
   readonly #time: VirtualTime;
@@ -70,7 +78,9 @@ export class LimitedServer {
     this.#changedAtMs = this.#time.trueMs();
   }
 
-  /** Like a firewall that has forgotten the open connections: nothing that is sent on them arrives any more. */
+  /**
+   * Like a firewall that has forgotten the open connections: nothing that is sent on them arrives any more.
+   */
   dropConnections(): void {
     this.#droppedBefore = this.dials;
   }

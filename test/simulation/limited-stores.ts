@@ -1,4 +1,7 @@
-/** Adapters for a {@link LimitedServer}. Each uses the real connections and lanes as the adapter of that name does. */
+/**
+ * Adapters for a {@link LimitedServer}. Each uses the real connections and lanes as the adapter of that name
+ * does.
+ */
 import type { Clock } from "../../src/backends/connection/clock.js";
 import type { DialOptions } from "../../src/backends/connection/dialer.js";
 import { shareConnection } from "../../src/backends/connection/kept-connection.js";
@@ -96,7 +99,9 @@ function storeOn(
   };
 }
 
-/** As on PostgreSQL, a release doesn't wait for the disk, and a batch is closed when it has its connection. */
+/**
+ * As on PostgreSQL, a release doesn't wait for the disk, and a batch is closed when it has its connection.
+ */
 function fastPathOn(
   remote: FastPath,
   {

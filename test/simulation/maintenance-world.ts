@@ -1,7 +1,8 @@
 /**
- * A random world with one replicated SQL server and the default settings. Hosts compete for a lock and run a scheduled
- * job, while the server is restarted, switched over and restored. Unlike the main simulation, it has writes that are
- * visible before they are durable, and it judges what an incident costs as well as whether it is safe.
+ * A random world with one replicated SQL server and the default settings. Hosts compete for a lock and run a
+ * scheduled job, while the server is restarted, switched over and restored. Unlike the main simulation, it
+ * has writes that are visible before they are durable, and it judges what an incident costs as well as
+ * whether it is safe.
  */
 import { createLocker } from "../../src/core/api/create-locker.js";
 import type { Locker } from "../../src/core/api/locker.js";

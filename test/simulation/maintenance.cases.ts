@@ -1,4 +1,7 @@
-/** Judges the worlds of `maintenance-world.ts`. `planted/nightly/maintenance-rules.test.ts` plants bugs, and expects them to be found here. */
+/**
+ * Judges the worlds of `maintenance-world.ts`. `planted/nightly/maintenance-rules.test.ts` plants bugs, and
+ * expects them to be found here.
+ */
 import { expect, test } from "vitest";
 import { runMaintenanceWorld } from "./maintenance-world.js";
 

@@ -21,7 +21,10 @@ export const USUAL: OverloadPlan = {
   slowMs: 60_000,
 };
 
-/** Checks the recovery. `share` is the rate of locks as a part of what a slow server could grant if it did nothing else. */
+/**
+ * Checks the recovery. `share` is the rate of locks as a part of what a slow server could grant if it did
+ * nothing else.
+ */
 export async function run(changes: Partial<OverloadPlan>) {
   const plan = { ...USUAL, ...changes };
   const outcome = await runOverloadWorld(plan);

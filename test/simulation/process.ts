@@ -1,8 +1,8 @@
 /**
- * One simulated client process, which is the `system` of its lockers. Unlike the published virtual process, it can
- * pause *in synchronous code*, between reading a clock and using the value. Whatever the code does after such a
- * pause takes effect that much later, and nothing reaches the process in the meantime. This is exact, because
- * running code observes the world only through clocks and messages.
+ * One simulated client process, which is the `system` of its lockers. Unlike the published virtual process,
+ * it can pause *in synchronous code*, between reading a clock and using the value. Whatever the code does
+ * after such a pause takes effect that much later, and nothing reaches the process in the meantime. This is
+ * exact, because running code observes the world only through clocks and messages.
  */
 import {
   instant,
@@ -36,7 +36,10 @@ export interface SimProcess {
   readonly name: string;
   readonly system: System;
   hasCrashed(): boolean;
-  /** The true time that its code has reached. After a pause in synchronous code, this is ahead of the world's time. */
+  /**
+   * The true time that its code has reached. After a pause in synchronous code, this is ahead of the world's
+   * time.
+   */
   atMs(): number;
   /** When it can next receive a message. */
   runsAgainAtMs(): number;
@@ -72,7 +75,9 @@ interface SimTimer {
 export const START_MS = 1_800_000_000_000;
 const MIN_TIMER_MS = 1;
 const MAX_ZERO_MS = 1_000_000;
-/** Code that reads its clocks this often in one instant is in an endless loop, and time would never advance. */
+/**
+ * Code that reads its clocks this often in one instant is in an endless loop, and time would never advance.
+ */
 const MAX_READS_AT_ONCE = 100_000;
 
 /** A process that starts now. */
@@ -138,7 +143,9 @@ export function createSimProcess(kernel: Kernel, name: string, clocks: Clocks): 
     return Math.max(timer.awakeDueMs + sleptMs, runsAgainAtMs());
   }
 
-  /** Fires when the process has been awake long enough. Checks again if it was suspended or busy in between. */
+  /**
+   * Fires when the process has been awake long enough. Checks again if it was suspended or busy in between.
+   */
   function planTimer(timer: SimTimer): void {
     timer.next = kernel.plan(dueAtMs(timer), () => {
       if (crashed) return;
@@ -210,7 +217,8 @@ export function createSimProcess(kernel: Kernel, name: string, clocks: Clocks): 
   return {
     name,
     system,
-    // A getter in a literal would give every object its own shape, and those shapes keep finished worlds in memory.
+    // A getter in a literal would give every object its own shape, and those shapes keep finished worlds in
+    // memory.
     hasCrashed: () => crashed,
     atMs,
     runsAgainAtMs,

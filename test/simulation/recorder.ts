@@ -72,7 +72,10 @@ export function createRecorder(kernel: Kernel): Recorder {
   /** By hash of the owner. */
   const byHash = new Map<string, Entry>();
   const raised = new Set<string>();
-  /** The first request of the last extension of an owner. A pause may lie between that and the second, but no event. */
+  /**
+   * The first request of the last extension of an owner. A pause may lie between that and the second, but no
+   * event.
+   */
   const extending = new Map<string, { readonly atMs: number; readonly event: number }>();
   const writes: WriteRecord[] = [];
   const losses: LossRecord[] = [];
@@ -82,7 +85,10 @@ export function createRecorder(kernel: Kernel): Recorder {
   const forced: ForcedRecord[] = [];
   /** Caches the hashes of owners, because hashing costs more than everything else here. */
   const hashes = new Map<string, string>();
-  /** The owners of long locks and writers as the backends see them, by the owner without its marks, which is all that a process knows. */
+  /**
+   * The owners of long locks and writers as the backends see them, by the owner without its marks, which is
+   * all that a process knows.
+   */
   const markedOwners = new Map<string, string>();
   let fast = 0;
 

@@ -1,4 +1,7 @@
-/** A durable primary and its synchronous standby behind one address, modeled on PostgreSQL with `losslessFailover`. */
+/**
+ * A durable primary and its synchronous standby behind one address, modeled on PostgreSQL with
+ * `losslessFailover`.
+ */
 import { DURABLE_BY_WALL_CLOCK, SQL_MAINTENANCE_MS } from "../../src/backends/shared/capabilities.js";
 import { BackendError } from "../../src/core/errors/errors.js";
 import type { Backend } from "../../src/core/store/backend.js";
@@ -12,7 +15,10 @@ const METADATA = "metadata";
 
 export class ReplicatedServer {
   isDown = false;
-  /** Writes become visible on the primary, but fail, like commits that are canceled while they wait for the standby. */
+  /**
+   * Writes become visible on the primary, but fail, like commits that are canceled while they wait for the
+   * standby.
+   */
   isStandbyStalled = false;
   /** The share of requests that the load balancer sends to the standby. */
   misrouted = 0;

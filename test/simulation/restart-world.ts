@@ -1,7 +1,7 @@
 /**
- * A random world with volatile servers and the default settings, in which servers restart under a holder that can do
- * nothing about it. Its incidents need more steps in the right order than the main simulation's faults ever take, so the
- * seed only decides their timing and the roles of the servers. No overlap is excused here.
+ * A random world with volatile servers and the default settings, in which servers restart under a holder that
+ * can do nothing about it. Its incidents need more steps in the right order than the main simulation's faults
+ * ever take, so the seed only decides their timing and the roles of the servers. No overlap is excused here.
  */
 import { createLocker } from "../../src/core/api/create-locker.js";
 import type { Locker } from "../../src/core/api/locker.js";
@@ -281,7 +281,10 @@ async function deployWithSpares(
   return listed;
 }
 
-/** During a rollout, new clients list more spares than members. The holder doesn't list them yet, so they lack its lock. */
+/**
+ * During a rollout, new clients list more spares than members. The holder doesn't list them yet, so they lack
+ * its lock.
+ */
 async function restartBesideSpares(world: World, { listedForMs = RECOVERY_MS } = {}) {
   const size = world.pick([1, 1, 2]);
   const listed = await deployWithSpares(world, { size, spares: size + 1, listedForMs });
@@ -302,7 +305,10 @@ async function initUnderHealthyHolder(world: World, restartGuard: RestartGuard):
   await world.contend(servers, RECOVERY_MS);
 }
 
-/** A, B and C have become A, D and E. A restarts under a lock that is on A and D, and a process still lists A, B and C. */
+/**
+ * A, B and C have become A, D and E. A restarts under a lock that is on A and D, and a process still lists A,
+ * B and C.
+ */
 async function restartAmongRetired(world: World): Promise<{ forgotten: Host; members: Three }> {
   const [a, b, c] = (await world.deploy(3)) as Three;
   const [d, e] = [world.newServer(), world.newServer()];
@@ -327,7 +333,10 @@ async function restartAmongRetired(world: World): Promise<{ forgotten: Host; mem
   return { forgotten, members: [a, d, e] };
 }
 
-/** One member restarts while the deployment is idle. A client that lists only that server takes the lock there. */
+/**
+ * One member restarts while the deployment is idle. A client that lists only that server takes the lock
+ * there.
+ */
 async function loseToStaleClient(
   world: World,
 ): Promise<{ members: readonly VolatileServer[]; taken: VolatileServer }> {

@@ -1,4 +1,7 @@
-/** Judges the worlds of `restart-world.ts`. `planted/nightly/restart-rules.test.ts` plants bugs, and expects them to be found here. */
+/**
+ * Judges the worlds of `restart-world.ts`. `planted/nightly/restart-rules.test.ts` plants bugs, and expects
+ * them to be found here.
+ */
 import { expect, test } from "vitest";
 import { INCIDENTS, runRestartWorld, type Incident } from "./restart-world.js";
 

@@ -1,4 +1,6 @@
-/** A host that runs one job on a schedule, as all other hosts do: `runOnce` decides which of them starts it. */
+/**
+ * A host that runs one job on a schedule, as all other hosts do: `runOnce` decides which of them starts it.
+ */
 import { QuorumLockError, type Locker } from "../../src/index.js";
 import type { HeldLease } from "../../src/core/locker/hold/held-lease.js";
 import { createJobs } from "../../src/jobs/index.js";
@@ -17,7 +19,9 @@ export interface Job {
   readonly ifUnknown: "run" | "skip";
 }
 
-/** The fraction of calls that are late, by zero or one period plus the part of the next in which faults occur. */
+/**
+ * The fraction of calls that are late, by zero or one period plus the part of the next in which faults occur.
+ */
 const LATE = 0.2;
 /** The fraction of calls after which the host asks for the same time again. */
 const AGAIN = 0.2;

@@ -1,4 +1,7 @@
-/** Judges the worlds of `schedule-world.ts`. `planted/nightly/schedule-rules.test.ts` plants a bug for each rule, and expects it to be found here. */
+/**
+ * Judges the worlds of `schedule-world.ts`. `planted/nightly/schedule-rules.test.ts` plants a bug for each
+ * rule, and expects it to be found here.
+ */
 import { expect, test } from "vitest";
 import {
   INCIDENT_NAMES,

@@ -1,4 +1,6 @@
-/** A worker that locks several keys at once, in any order, and locks some of them again inside of its jobs. */
+/**
+ * A worker that locks several keys at once, in any order, and locks some of them again inside of its jobs.
+ */
 import { QuorumLockError, type Locker, type MultiLease } from "../../src/index.js";
 import type { HeldLease } from "../../src/core/locker/hold/held-lease.js";
 import type { Surroundings } from "./client.js";
@@ -9,8 +11,8 @@ import type { SimProcess } from "./process.js";
 
 const MAX_KEYS = 3;
 /**
- * The fractions of jobs with nested calls, of those whose calls aren't awaited, and of those with a timer that
- * makes another call.
+ * The fractions of jobs with nested calls, of those whose calls aren't awaited, and of those with a timer
+ * that makes another call.
  */
 const NESTS = 0.4;
 const UNAWAITED = 0.15;

@@ -50,7 +50,10 @@ export function createSharer(surroundings: Surroundings, place: Place): () => Pr
     });
   }
 
-  /** Records what the lease reports now. After a pause in synchronous code, the answer is stale and proves nothing. */
+  /**
+   * Records what the lease reports now. After a pause in synchronous code, the answer is stale and proves
+   * nothing.
+   */
   function sample(hold: HoldRecord, lease: Held): void {
     const { remainingMs } = lease;
     const atMs = process.atMs();
@@ -84,7 +87,8 @@ export function createSharer(surroundings: Surroundings, place: Place): () => Pr
       else if (wait.writes) await locker.readWriteLock(NAME).withWrite(options, job);
       else await locker.readWriteLock(NAME).withRead(options, job);
     } catch (error) {
-      // An error without a code is a bug in the code under test, and an invalid option is a bug in the simulation.
+      // An error without a code is a bug in the code under test, and an invalid option is a bug in the
+      // simulation.
       if (!(error instanceof QuorumLockError) || error.code === "INVALID_OPTION") kernel.fail(error);
     }
     if (timer !== undefined) process.system.cancelTimer(timer);

@@ -15,8 +15,8 @@ export function withFaults(plan: Plan, indexes: readonly number[]): Plan {
 }
 
 /**
- * Returns the indexes of the faults that `checker` needs to find a violation. Removes ever smaller chunks, down to
- * single faults, until none can be removed (delta debugging).
+ * Returns the indexes of the faults that `checker` needs to find a violation. Removes ever smaller chunks,
+ * down to single faults, until none can be removed (delta debugging).
  */
 export async function shrink(plan: Plan, checker: string): Promise<readonly number[]> {
   let needed: readonly number[] = plan.faults.map((_, index) => index);

@@ -1,6 +1,6 @@
 /**
- * A server that answers some reads from an old snapshot, while its conditional writes stay correct. etcd and Galera
- * have both done that in healthy clusters.
+ * A server that answers some reads from an old snapshot, while its conditional writes stay correct. etcd and
+ * Galera have both done that in healthy clusters.
  */
 import type { MemoryBackend } from "../../src/backends/memory.js";
 import { withoutExpired, type LockRecord } from "../../src/core/protocol/lock-record.js";

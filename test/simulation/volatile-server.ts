@@ -1,4 +1,7 @@
-/** A server like Redis, for `restart-world.ts`: it reports its uptime and its evictions, and may restart from a snapshot. */
+/**
+ * A server like Redis, for `restart-world.ts`: it reports its uptime and its evictions, and may restart from
+ * a snapshot.
+ */
 import { memory, type MemoryBackend } from "../../src/backends/memory.js";
 import { BackendError } from "../../src/core/errors/errors.js";
 import type { LockRecord } from "../../src/core/protocol/lock-record.js";

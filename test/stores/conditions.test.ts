@@ -1,4 +1,7 @@
-/** The conditions of every write, on one server of each kind. A volatile Redis has conditions that a durable one lacks. */
+/**
+ * The conditions of every write, on one server of each kind. A volatile Redis has conditions that a durable
+ * one lacks.
+ */
 import { describe } from "vitest";
 import { describeWithServer } from "../tools/servers/needs.js";
 import { itChecksConditions } from "./every/conditions.js";

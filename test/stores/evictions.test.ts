@@ -1,4 +1,7 @@
-/** A full cache never leaves its quarantine, so everything that reports it must name the evictions and the fix. */
+/**
+ * A full cache never leaves its quarantine, so everything that reports it must name the evictions and the
+ * fix.
+ */
 import { expect } from "vitest";
 import type { ServerName } from "../../scripts/servers.mjs";
 import { openLocker } from "../../src/config/index.js";

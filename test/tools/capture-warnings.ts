@@ -1,8 +1,8 @@
 import { onTestFinished, vi } from "vitest";
 
 /**
- * Keeps the current test's expected process warnings out of the output, and collects their messages. `expected` is matched
- * against the code, followed by the message.
+ * Keeps the current test's expected process warnings out of the output, and collects their messages.
+ * `expected` is matched against the code, followed by the message.
  */
 export function captureWarnings(expected: RegExp): readonly string[] {
   const captured: string[] = [];

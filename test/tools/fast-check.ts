@@ -1,4 +1,7 @@
-/** fast-check with a fixed seed, so that a test that passed passes again. The nightly run asks for random seeds, and a failure prints its seed. */
+/**
+ * fast-check with a fixed seed, so that a test that passed passes again. The nightly run asks for random
+ * seeds, and a failure prints its seed.
+ */
 import * as fc from "fast-check";
 
 export const RANDOM_SEEDS = "QUORUM_LOCK_RANDOM_SEEDS";

@@ -1,6 +1,6 @@
 /**
- * What `quorum-lock init` does for a user. The servers of a test have just started, so on Redis and memcached its first
- * lock would otherwise wait for a whole quarantine.
+ * What `quorum-lock init` does for a user. The servers of a test have just started, so on Redis and memcached
+ * its first lock would otherwise wait for a whole quarantine.
  */
 import { isNew } from "../../src/core/admin/check-health.js";
 import { createLocker } from "../../src/core/api/create-locker.js";
@@ -23,7 +23,8 @@ export async function initServers(
 export async function initBackends({ backends, ...settings }: LockerOptions): Promise<void> {
   if (backends.every(({ capabilities }) => capabilities.durable)) return;
 
-  // Nobody can hold a lock yet, so the bootstrap pause is skipped too, as it is for stores inside this process.
+  // Nobody can hold a lock yet, so the bootstrap pause is skipped too, as it is for stores inside this
+  // process.
   const withoutPause = backends.map((backend) => ({
     ...backend,
     // It isn't always enumerable.

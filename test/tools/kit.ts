@@ -1,4 +1,7 @@
-/** Shared by tests of real servers: servers, clients and lockers that are closed after the test, and short forms. */
+/**
+ * Shared by tests of real servers: servers, clients and lockers that are closed after the test, and short
+ * forms.
+ */
 import { openSession } from "../../src/core/store/session.js";
 import { inspect } from "node:util";
 import { Redis, type RedisOptions as IoredisOptions } from "ioredis";
@@ -57,8 +60,8 @@ export function starting<A extends unknown[], S extends { stop(): unknown }>(
 }
 
 /**
- * A fixture: one server for all tests of a file, which neither empty nor stop it, and the n-th place on it for the
- * n-th test.
+ * A fixture: one server for all tests of a file, which neither empty nor stop it, and the n-th place on it
+ * for the n-th test.
  */
 export function placeOn<T>(
   start: () => Promise<RunningServer>,
@@ -223,8 +226,8 @@ export function checkFault(error: unknown, code: BackendErrorCode, words: RegExp
 }
 
 /**
- * For what must not hang, or wait until a client gives up by its own rules. No busy machine needs as long, and most
- * clients wait longer.
+ * For what must not hang, or wait until a client gives up by its own rules. No busy machine needs as long,
+ * and most clients wait longer.
  */
 export const IN_TIME_MS = 20_000;
 
@@ -235,7 +238,9 @@ export async function eventually(what: string, ask: () => Promise<unknown>): Pro
   return performance.now() - from;
 }
 
-/** Repeats a request until it fails with that code. The fault is then checked once, as by {@link expectFault}. */
+/**
+ * Repeats a request until it fails with that code. The fault is then checked once, as by {@link expectFault}.
+ */
 export async function eventualFault(
   ask: () => Promise<unknown>,
   code: BackendErrorCode,
@@ -272,7 +277,9 @@ export function figure(what: string, value: string): void {
   process.stdout.write(`figure: ${what}: ${value}\n`);
 }
 
-/** Fails unless old counters go, and locks and the metadata record stay. The session keeps counters briefly. */
+/**
+ * Fails unless old counters go, and locks and the metadata record stay. The session keeps counters briefly.
+ */
 export async function expectCountersDeleted(
   store: string,
   session: BackendSession,

@@ -1,6 +1,9 @@
 import type { System, Timer } from "../../src/core/protocol/time.js";
 
-/** Returns a function that tells whether a real process would be kept alive. Call this before the system is used. */
+/**
+ * Returns a function that tells whether a real process would be kept alive. Call this before the system is
+ * used.
+ */
 export function watchLife(system: System): () => boolean {
   let refs = 0;
   const working = new Set<Timer>();

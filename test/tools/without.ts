@@ -1,4 +1,6 @@
-/** A view of `object` in which the member at `path` is missing, as it might be in a later release of a driver. */
+/**
+ * A view of `object` in which the member at `path` is missing, as it might be in a later release of a driver.
+ */
 export function without<T extends object>(object: T, path: string): T {
   const [first, ...rest] = path.split(".");
   const isHidden = (name: PropertyKey): boolean => name === first && rest.length === 0;

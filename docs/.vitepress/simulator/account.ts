@@ -1,4 +1,6 @@
-/** The protected resource: a bank account that checks the fencing token of every write with the shipped guard. */
+/**
+ * The protected resource: a bank account that checks the fencing token of every write with the shipped guard.
+ */
 import { StaleTokenError } from "../../../src/core/errors/errors.js";
 import { memoryGuard } from "../../../src/guard/memory.js";
 

@@ -1,6 +1,7 @@
 /**
- * A Vite plugin that bundles the package's source for the browser. It makes only two changes: `node.ts` replaces Node's
- * built-in modules, and two safety rules get an off switch, in the same way that `npm run sim:mutants` plants bugs.
+ * A Vite plugin that bundles the package's source for the browser. It makes only two changes: `node.ts`
+ * replaces Node's built-in modules, and two safety rules get an off switch, in the same way that
+ * `npm run sim:mutants` plants bugs.
  */
 import { fileURLToPath } from "node:url";
 import type { Plugin } from "vite";

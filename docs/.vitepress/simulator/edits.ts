@@ -11,7 +11,10 @@ function countsFromReply(): Edit {
   return { ...edit, put };
 }
 
-/** The locker rejects a `quorum` option that is less than a majority. Removing that check lets a client ask for one. */
+/**
+ * The locker rejects a `quorum` option that is less than a majority. Removing that check lets a client ask
+ * for one.
+ */
 const ALLOWS_MINORITY: Edit = {
   file: "src/core/protocol/quorum",
   find: "quorum >= majority(n)",
@@ -25,7 +28,10 @@ const ALLOWS_MINORITY_MEMBERSHIP: Edit = {
   put: "quorum < 1",
 };
 
-/** A grant also needs a majority of the client's list. Only a client that has asked for a minority is excused from that. */
+/**
+ * A grant also needs a majority of the client's list. Only a client that has asked for a minority is excused
+ * from that.
+ */
 const ALLOWS_MINORITY_OF_LIST: Edit = {
   file: "src/core/locker/membership/view",
   find: "majority(addressIds.length)",

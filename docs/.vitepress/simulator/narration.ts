@@ -5,7 +5,10 @@ import type { Client } from "./client.js";
 import { holders, letterOf, votes, type Breach, type ServerView, type World } from "./world.js";
 
 export interface Narration {
-  /** Equal for sentences that mean the same thing. Time pauses whenever the key changes, so the reader can keep up. */
+  /**
+   * Equal for sentences that mean the same thing. Time pauses whenever the key changes, so the reader can
+   * keep up.
+   */
   readonly key: string;
   readonly text: string;
   readonly mood: "calm" | "trouble" | "saved" | "broken";

@@ -53,7 +53,10 @@ export class AsyncResource {
 export const calendarOf = <T>(system: T): T => system;
 export const onCalendar = (_system: unknown, atMs: number): number => atMs;
 
-/** Stands in for `node:process`. The simulator's stores have no batches, so nothing waits for the end of a turn. */
+/**
+ * Stands in for `node:process`. The simulator's stores have no batches, so nothing waits for the end of a
+ * turn.
+ */
 export default { nextTick: queueMicrotask };
 
 export const hostname = (): string => "simulator";

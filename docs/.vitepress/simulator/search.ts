@@ -1,4 +1,7 @@
-/** Finds the shortest run that violates safety: the one with the fewest faults, and then the earliest violation. */
+/**
+ * Finds the shortest run that violates safety: the one with the fewest faults, and then the earliest
+ * violation.
+ */
 import { createDice, type Dice } from "../../../test/simulation/kernel.js";
 import { PLAIN, type Fault, type FaultName, type Rule, type Scenario } from "./scenario.js";
 import { createWorld, type Breach, type World } from "./world.js";

@@ -1,4 +1,7 @@
-/** A running world: servers, clients and the account, built on the kernel, network and servers of `npm run sim`. */
+/**
+ * A running world: servers, clients and the account, built on the kernel, network and servers of
+ * `npm run sim`.
+ */
 import type { Deployment, KeyRecord, PeekReply } from "../../../src/core/store/backend.js";
 import { DEFAULTS } from "../../../src/core/options/limits.js";
 import { majority } from "../../../src/core/protocol/quorum.js";
@@ -242,7 +245,9 @@ export function holders(world: World): readonly LeaseRecord[] {
   return world.leases().filter((lease) => isValidAt(lease, nowMs));
 }
 
-/** When the lease's validity ends, in simulated real time. All clocks in these worlds run at the same rate. */
+/**
+ * When the lease's validity ends, in simulated real time. All clocks in these worlds run at the same rate.
+ */
 export function endOf(lease: LeaseRecord, latestMs: number): number {
   const end = lease.ends.at(-1)?.validUntil;
   if (end === undefined) return lease.wonAtMs;

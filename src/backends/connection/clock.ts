@@ -8,7 +8,10 @@ export interface Clock extends Pick<System, "now" | "startTimer" | "cancelTimer"
   readonly mayBeAboutToExit?: () => boolean;
 }
 
-/** Lockers share their connections, so these run on the process's clock, and not on the `system` of any one locker. */
+/**
+ * Lockers share their connections, so these run on the process's clock, and not on the `system` of any one
+ * locker.
+ */
 export const processClock: Clock = {
   now: () => instant(realTime.monotonicMs()),
   startTimer(purpose, delayMs, run) {

@@ -1,6 +1,7 @@
 /**
- * DNS lookups that can't starve the application's. A lookup can't be cancelled, and Node runs only two at a time. If
- * every dial to a name that doesn't resolve started its own, all other lookups in the process would queue behind them.
+ * DNS lookups that can't starve the application's. A lookup can't be cancelled, and Node runs only two at a
+ * time. If every dial to a name that doesn't resolve started its own, all other lookups in the process would
+ * queue behind them.
  */
 import dns, { type LookupAddress, type LookupOptions } from "node:dns";
 import type { LookupFunction } from "node:net";
@@ -20,7 +21,10 @@ const silentNames = new Set<string>();
 /** Settles when the latest lookup of a silent name has. */
 let silentQueue: Promise<unknown> = Promise.resolve();
 
-/** Like `dns.lookup` with `all: true`, but joins a lookup of the same name that is in flight. Nothing is cached. */
+/**
+ * Like `dns.lookup` with `all: true`, but joins a lookup of the same name that is in flight. Nothing is
+ * cached.
+ */
 export function sharedLookup(
   host: string,
   options: LookupOptions,
@@ -32,7 +36,8 @@ export function sharedLookup(
   let lookup = inFlight.get(id);
   if (lookup === undefined) {
     const start = (): ReturnType<Resolve> => lookUpIfWanted(id, host, options);
-    // Silent names take turns. Otherwise two of them would occupy both threads for as long as they stay silent.
+    // Silent names take turns. Otherwise two of them would occupy both threads for as long as they stay
+    // silent.
     const isSilent = silentNames.has(host);
     lookup = (isSilent ? silentQueue.then(start) : start()).finally(() => {
       inFlight.delete(id);
@@ -60,7 +65,9 @@ function waitingFor(id: string): Set<() => boolean> {
   return waiting;
 }
 
-/** A lookup that was queued must not start after its locker has closed, since it would keep the process alive. */
+/**
+ * A lookup that was queued must not start after its locker has closed, since it would keep the process alive.
+ */
 function lookUpIfWanted(id: string, host: string, options: LookupOptions): ReturnType<Resolve> {
   if (![...waitingFor(id)].some((isWanted) => isWanted())) return Promise.resolve([]);
 

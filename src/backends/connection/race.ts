@@ -42,10 +42,11 @@ interface Dial {
 const TICK_MS = STALL_MS / 4;
 
 /**
- * The first dial to each server may take the whole connect timeout. Every second in which no dial receives anything
- * starts a backup connection. These last for 1, 2, 1, 4, 1, 2, 1, 8… rounds. So one dial is always fresh when a partition heals,
- * while the kernel is backing off on the older ones, and yet a slow server gets the time that it needs. At most four
- * dials per server are pending within 10 seconds, and one more for each doubling of the timeout.
+ * The first dial to each server may take the whole connect timeout. Every second in which no dial receives
+ * anything starts a backup connection. These last for 1, 2, 1, 4, 1, 2, 1, 8… rounds. So one dial is always
+ * fresh when a partition heals, while the kernel is backing off on the older ones, and yet a slow server gets
+ * the time that it needs. At most four dials per server are pending within 10 seconds, and one more for each
+ * doubling of the timeout.
  */
 export class Race<Client> {
   readonly #options: RaceOptions<Client>;
@@ -53,7 +54,9 @@ export class Race<Client> {
   readonly #ticker: Alarm;
   #dials = 0;
   #refusals = 0;
-  /** Ticks are counted, not read from the clock, so that a blocked process doesn't use up the server's time. */
+  /**
+   * Ticks are counted, not read from the clock, so that a blocked process doesn't use up the server's time.
+   */
   #elapsedMs = 0;
   #silentMs = 0;
   /** The step at which the last dial was cancelled to let the process exit. */
@@ -109,8 +112,9 @@ export class Race<Client> {
   }
 
   /**
-   * A socket that is still connecting keeps the process alive, even if it is unreferenced. With a host that drops all packets,
-   * some dial always would. If the process goes on after all, the next backup connection follows within a second.
+   * A socket that is still connecting keeps the process alive, even if it is unreferenced. With a host that
+   * drops all packets, some dial always would. If the process goes on after all, the next backup connection
+   * follows within a second.
    */
   #letProcessExit(): void {
     const connecting = [...this.#pending].filter(({ link }) => link.sockets.isConnecting);
@@ -152,7 +156,8 @@ export class Race<Client> {
   }
 
   #onOpen(dial: Dial, round: number, winner: Winner<Client>): void {
-    // The server may have closed the connection right after its reply, or another dial may have won in the same turn.
+    // The server may have closed the connection right after its reply, or another dial may have won in the
+    // same turn.
     if (!dial.link.isOpen) return this.#onRefusal(dial, round, dial.link.cause);
     this.#pending.delete(dial);
     this.#end({ kind: "won", winner });
@@ -161,7 +166,8 @@ export class Race<Client> {
   #onRefusal(dial: Dial, round: number, error: unknown): void {
     if (!this.#pending.delete(dial)) return;
     dial.link.close(error);
-    // A backup connection may be refused only because the first dial has taken the server's last free connection.
+    // A backup connection may be refused only because the first dial has taken the server's last free
+    // connection.
     if (round > 0) return;
 
     const { servers } = this.#options;

@@ -1,15 +1,22 @@
-/** The pause between two dials to a server that is down. Without it, every request of every host would dial. */
+/**
+ * The pause between two dials to a server that is down. Without it, every request of every host would dial.
+ */
 import type { BackendError } from "../../core/errors/errors.js";
 import { Alarm, type Clock } from "./clock.js";
 
 export interface RedialPauseOptions {
   /** The pause starts at 50 ms, and doubles up to this. */
   readonly maxPauseMs: number;
-  /** A request waits for the next dial if that is due within this time. Otherwise it fails like the last dial. */
+  /**
+   * A request waits for the next dial if that is due within this time. Otherwise it fails like the last dial.
+   */
   readonly maxWaitMs: number;
 }
 
-/** For connections that only requests dial. A longer wait would hold up attempts that the other servers can decide. */
+/**
+ * For connections that only requests dial. A longer wait would hold up attempts that the other servers can
+ * decide.
+ */
 export const ON_DEMAND: RedialPauseOptions = { maxPauseMs: 250, maxWaitMs: 100 };
 
 const FIRST_PAUSE_MS = 50;

@@ -1,7 +1,10 @@
 /** Reference counting, so that lockers that use the same client share one connection or one pool. */
 import { processRefs } from "../../core/runtime/process-refs.js";
 
-/** A share keeps the process alive. The sockets don't, so code that uses a store without a locker would exit in mid-request. */
+/**
+ * A share keeps the process alive. The sockets don't, so code that uses a store without a locker would exit
+ * in mid-request.
+ */
 export interface Share<T> {
   readonly resource: T;
   /** Stops keeping the process alive. Idempotent. */

@@ -35,7 +35,9 @@ export function dialOptions(settings: ConnectionSettings): DialOptions<Send> {
   };
 }
 
-/** The first reply is a consistent read, which needs the leader like any request. Its status doesn't matter. */
+/**
+ * The first reply is a consistent read, which needs the leader like any request. Its status doesn't matter.
+ */
 async function dial(settings: ConnectionSettings, link: Link): Promise<Send> {
   const { url, prefix, token, tls } = settings;
   const base = url.href.replace(/(?<!\/)\/+$/, "");

@@ -53,7 +53,10 @@ export function isMemberDown(error: unknown): boolean {
   return messageOf(error).includes("14 UNAVAILABLE") && !isBehind(error);
 }
 
-/** True if etcd has refused to look up a lease, because it took more than a second to apply its latest commits. */
+/**
+ * True if etcd has refused to look up a lease, because it took more than a second to apply its latest
+ * commits.
+ */
 export function isBehind(error: unknown): boolean {
   return messageOf(error).includes("waiting for the applied index");
 }

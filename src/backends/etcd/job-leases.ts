@@ -1,6 +1,6 @@
 /**
- * The leases that expire job records. A lease lives for weeks even if no key uses it any more, so writes share them. A
- * command that runs every minute would otherwise leave 60,000 behind.
+ * The leases that expire job records. A lease lives for weeks even if no key uses it any more, so writes
+ * share them. A command that runs every minute would otherwise leave 60,000 behind.
  */
 import type { Leases } from "./leases.js";
 import { ABSENT } from "./operations.js";
@@ -13,7 +13,10 @@ const SPARE = 0.025;
 
 interface JobLease {
   readonly id: string;
-  /** Its earliest expiry on both of this host's clocks. The monotonic one stands still while the host is suspended. */
+  /**
+   * Its earliest expiry on both of this host's clocks. The monotonic one stands still while the host is
+   * suspended.
+   */
   readonly until: { readonly monotonicMs: number; readonly wallMs: number };
 }
 

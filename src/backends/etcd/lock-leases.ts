@@ -1,10 +1,10 @@
 /**
- * The leases of locks. Granting or revoking a lease is a write to the cluster's log, as costly as the lock itself. So
- * locks that are taken in quick succession share a lease. A release deletes the lock's key, and a short lease then expires
- * by itself.
+ * The leases of locks. Granting or revoking a lease is a write to the cluster's log, as costly as the lock
+ * itself. So locks that are taken in quick succession share a lease. A release deletes the lock's key, and a
+ * short lease then expires by itself.
  *
- * A long lease is revoked when its last lock has left it. Otherwise the confirmations of a one-day lock would leave
- * thousands of leases behind.
+ * A long lease is revoked when its last lock has left it. Otherwise the confirmations of a one-day lock would
+ * leave thousands of leases behind.
  */
 import type { Caller } from "../../core/store/caller.js";
 import { secondsOf, type Leases } from "./leases.js";
@@ -13,8 +13,9 @@ import { realTime } from "../../core/runtime/real-time.js";
 interface Grant {
   readonly id: Promise<string>;
   /**
-   * The callers that got this lease or may still get it, minus the locks that are known to have left it. Revoking a lease
-   * deletes its locks, so a write that fails still counts. It may have been executed, or may yet be.
+   * The callers that got this lease or may still get it, minus the locks that are known to have left it.
+   * Revoking a lease deletes its locks, so a write that fails still counts. It may have been executed, or may
+   * yet be.
    */
   users: number;
 }
@@ -49,7 +50,10 @@ export class LockLeases {
     this.#maxShortSeconds = secondsOf(maxValidityMs) + SPARE_SECONDS;
   }
 
-  /** Resolves to a lease for one write, which lasts at least `ttlMs` from this call. Usually takes one round trip. */
+  /**
+   * Resolves to a lease for one write, which lasts at least `ttlMs` from this call. Usually takes one round
+   * trip.
+   */
   async lasting(ttlMs: number, caller?: Caller): Promise<string> {
     const seconds = secondsOf(ttlMs);
     const recent = this.#recent.get(seconds);
@@ -61,15 +65,16 @@ export class LockLeases {
     const { shared } = recent;
     if (!hasRoom(shared)) return this.#grantShared(seconds);
 
-    // Only etcd knows how much is left. If this host was suspended since the grant, its clock may have stood still
-    // while the lease ran down, and the lock would expire long before its holder expects.
+    // Only etcd knows how much is left. If this host was suspended since the grant, its clock may have stood
+    // still while the lease ran down, and the lock would expire long before its holder expects.
     shared.users++;
     const lease = await shared.id;
     if ((await this.#leases.secondsLeft(lease, caller)) >= seconds) return lease;
     this.leave(lease);
 
-    // On a slow server, many locks fail the check together. They share one replacement, which needs no check: it was
-    // requested after this call, so its TTL began later. An earlier lease could have run down during a suspend.
+    // On a slow server, many locks fail the check together. They share one replacement, which needs no check:
+    // it was requested after this call, so its TTL began later. An earlier lease could have run down during a
+    // suspend.
     const newer = this.#recent.get(seconds)?.shared;
     if (newer === shared || !hasRoom(newer)) return this.#grantShared(seconds);
     newer.users++;

@@ -1,6 +1,7 @@
 /**
- * The auth token of one connection. etcd3 would log in on another channel, which ignores `grpcOptions` and is never
- * closed. It also doesn't renew a token that is outdated, and repeats a call for as long as etcd finds its token invalid.
+ * The auth token of one connection. etcd3 would log in on another channel, which ignores `grpcOptions` and is
+ * never closed. It also doesn't renew a token that is outdated, and repeats a call for as long as etcd finds
+ * its token invalid.
  */
 import { messageOf } from "../../core/errors/errors.js";
 import { optionsOf, type EtcdLike, type GrpcCall } from "./client.js";
@@ -11,7 +12,10 @@ const INVALID_TOKEN = "invalid auth token";
 
 export class Login {
   readonly #theirs: EtcdLike;
-  /** It stays while it is being renewed. etcd would refuse a call without a token for good, but one with an old token is repeated. */
+  /**
+   * It stays while it is being renewed. etcd would refuse a call without a token for good, but one with an
+   * old token is repeated.
+   */
   #token: string | undefined;
   /** The latest login, unless it has failed or its token was refused. */
   #latest: Promise<void> | undefined;
@@ -34,7 +38,10 @@ export class Login {
     };
   }
 
-  /** Runs `ask` with a token. If etcd refuses that token, it has changed nothing, so `ask` runs once more with a new one. */
+  /**
+   * Runs `ask` with a token. If etcd refuses that token, it has changed nothing, so `ask` runs once more with
+   * a new one.
+   */
   async run<T>(client: EtcdLike, ask: () => Promise<T>): Promise<T> {
     if (optionsOf(this.#theirs).auth === undefined) return ask();
 

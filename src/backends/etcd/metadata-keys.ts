@@ -64,7 +64,8 @@ export class MetadataKeys {
     const quarantinedUntil = metadata?.quarantinedUntil ?? 0;
     const quarantineMs = quarantinedUntil - NOW.atMostMs;
 
-    // A quarantine keeps its lease unless it has to last longer. A new lease is rounded to whole seconds, and might be shorter.
+    // A quarantine keeps its lease unless it has to last longer. A new lease is rounded to whole seconds, and
+    // might be shorter.
     const isOngoing =
       quarantineMs > 0 &&
       quarantinedUntil <= (seen?.quarantinedUntil ?? 0) &&
@@ -75,7 +76,8 @@ export class MetadataKeys {
     const timeless = metadata && {
       ...metadata,
       quarantinedUntil: 0,
-      // The length belongs to the lease. A longer one from another client would make the quarantine look older than it is.
+      // The length belongs to the lease. A longer one from another client would make the quarantine look
+      // older than it is.
       quarantineMs: isOngoing ? before?.quarantineMs : metadata.quarantineMs,
     };
     const success = [
@@ -94,8 +96,9 @@ export class MetadataKeys {
   }
 
   /**
-   * The id that all prefixes share, created on first use. "" if the user's roles only allow its own prefix. etcd's
-   * cluster id wouldn't do, because two clusters that were started with the same settings have the same one.
+   * The id that all prefixes share, created on first use. "" if the user's roles only allow its own prefix.
+   * etcd's cluster id wouldn't do, because two clusters that were started with the same settings have the
+   * same one.
    */
   async #idOfServer(incarnation: string): Promise<string> {
     if (this.#server?.incarnation === incarnation) return this.#server.id;

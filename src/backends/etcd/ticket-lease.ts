@@ -1,4 +1,7 @@
-/** The etcd lease that all tickets of a session share. It is kept alive while they wait, which costs no disk write. */
+/**
+ * The etcd lease that all tickets of a session share. It is kept alive while they wait, which costs no disk
+ * write.
+ */
 import type { Leases } from "./leases.js";
 import { realTime } from "../../core/runtime/real-time.js";
 

@@ -1,14 +1,16 @@
 /**
- * The wait queues on etcd. Each ticket is a key of its own, so a waiter's write never conflicts with the holder's, and a
- * release wakes two waiters instead of all. It follows ZooKeeper's lock recipe (Hunt et al. 2010).
+ * The wait queues on etcd. Each ticket is a key of its own, so a waiter's write never conflicts with the
+ * holder's, and a release wakes two waiters instead of all. It follows ZooKeeper's lock recipe (Hunt et al.
+ * 2010).
  *
- * - The first two waiters watch the lock, and any other watches the ticket two places ahead. A grant deletes its ticket. So
- *   each waiter is already watching the lock when the one before it gets its turn.
- * - A free key is reserved for the tickets ahead. etcd has no clock, so each client times that itself, from when it first
- *   saw the key free. After that, it takes the key and deletes the tickets that it has passed. A waiter that is still alive
- *   writes its ticket again, in the same place.
+ * - The first two waiters watch the lock, and any other watches the ticket two places ahead. A grant deletes
+ *   its ticket. So each waiter is already watching the lock when the one before it gets its turn.
+ * - A free key is reserved for the tickets ahead. etcd has no clock, so each client times that itself, from
+ *   when it first saw the key free. After that, it takes the key and deletes the tickets that it has passed.
+ *   A waiter that is still alive writes its ticket again, in the same place.
  *
- * Mutual exclusion doesn't depend on any of this: the queue can only make the store refuse a key that is free.
+ * Mutual exclusion doesn't depend on any of this: the queue can only make the store refuse a key that is
+ * free.
  */
 import { MAX_QUEUE, RESERVATION_MS, type StoredTicket, type Ticket } from "../../core/protocol/key-queue.js";
 import type { WakeUps } from "../../core/store/store.js";
@@ -43,7 +45,10 @@ export interface Sighting {
 export interface Standing {
   /** For how many more milliseconds the free key is reserved for others. 0 if it isn't. */
   readonly reservedMs: number;
-  /** This session didn't know before that the key was free, so it has only just started to time the reservation. */
+  /**
+   * This session didn't know before that the key was free, so it has only just started to time the
+   * reservation.
+   */
   readonly isNewlyFree: boolean;
   /** The key has changed hands since this waiter's last attempt. */
   readonly hasNewHolder: boolean;
@@ -79,13 +84,18 @@ interface Waiter {
 
 const SINCE_DIGITS = 20;
 /**
- * How long the others wait for the first waiter. It needs its wake-up, a read and a write, so this is enough for round trips
- * of 200 ms. With less, a distant host would lose every turn to a nearby one.
+ * How long the others wait for the first waiter. It needs its wake-up, a read and a write, so this is enough
+ * for round trips of 200 ms. With less, a distant host would lose every turn to a nearby one.
  */
 const FIRST_TURN_MS = 500;
-/** Each further ticket ahead adds a reservation, so that the first live waiter takes over. This limits the delay. */
+/**
+ * Each further ticket ahead adds a reservation, so that the first live waiter takes over. This limits the
+ * delay.
+ */
 const MAX_DEFERRAL_MS = 1_500;
-/** Bounds the size of `#freeSince`. It must cover the releases that a busy locker makes during a reservation. */
+/**
+ * Bounds the size of `#freeSince`. It must cover the releases that a busy locker makes during a reservation.
+ */
 const MAX_FREE_KEYS = 8_192;
 
 export class WaitQueues implements WakeUps {
@@ -120,7 +130,10 @@ export class WaitQueues implements WakeUps {
     this.#expireIn(this.#waiterFor(key, ticket), TICKET_LEASE_MS);
   }
 
-  /** Defined while another call of this session is writing its ticket for the key. An acquire must not overtake that. */
+  /**
+   * Defined while another call of this session is writing its ticket for the key. An acquire must not
+   * overtake that.
+   */
   earlierJoin(key: string, ticket: Ticket | undefined): Promise<void> | undefined {
     const joining = this.#joining.get(key);
     return joining?.id === ticket?.id ? undefined : joining?.settling;
@@ -146,7 +159,10 @@ export class WaitQueues implements WakeUps {
     });
   }
 
-  /** For an acquire. A client without a ticket may be in a hurry, so it only waits briefly, and only passes the first ticket. */
+  /**
+   * For an acquire. A client without a ticket may be in a hurry, so it only waits briefly, and only passes
+   * the first ticket.
+   */
   standingOf(key: string, ticket: Ticket | undefined, seen: Sighting): Standing {
     const isKnownFree = this.#freeForMs(key, seen) !== undefined;
     if (ticket === undefined) {
@@ -225,7 +241,10 @@ export class WaitQueues implements WakeUps {
     return () => this.#listeners.delete(listener);
   }
 
-  /** The refusal doesn't wait for the ticket's write. That would use up a short wait, and on a slow disk look like a timeout. */
+  /**
+   * The refusal doesn't wait for the ticket's write. That would use up a short wait, and on a slow disk look
+   * like a timeout.
+   */
   joined({ id, waitsMs }: Ticket): void {
     const waiter = this.#waiters.get(id);
     if (waiter?.place === undefined) return;
@@ -352,7 +371,9 @@ export class WaitQueues implements WakeUps {
     if (place.holder === undefined) this.#offer(waiter, this.#reservedMs(key, place, patienceMs(place)));
   }
 
-  /** The waiter is probably second now. If that ticket has only left, the look finds the next one to watch. */
+  /**
+   * The waiter is probably second now. If that ticket has only left, the look finds the next one to watch.
+   */
   #onTicketGone(waiter: Waiter): void {
     stopWatching(waiter);
     waiter.place &&= { ...waiter.place, twoAhead: undefined };
@@ -366,7 +387,8 @@ export class WaitQueues implements WakeUps {
     this.#noteFree(waiter.key, revision);
 
     const hasFirstHadItsTurn = place.holder === undefined || releasedAt > place.revision;
-    // The second waiter soon asks too. The first may be dead, or have left, as a semaphore's waiters often do.
+    // The second waiter soon asks too. The first may be dead, or have left, as a semaphore's waiters often
+    // do.
     this.#offer(waiter, place.ahead === 0 || hasFirstHadItsTurn ? 0 : RESERVATION_MS);
   }
 

@@ -1,9 +1,10 @@
 /**
- * Watches keys for their deletion. All watches of a session share one gRPC stream, since a proxy may only allow a hundred
- * streams on the connection that renewals need too. The stream is only open while something is watched.
+ * Watches keys for their deletion. All watches of a session share one gRPC stream, since a proxy may only
+ * allow a hundred streams on the connection that renewals need too. The stream is only open while something
+ * is watched.
  *
- * A watch starts at the current revision, so its user must read again once it is ready. etcd only serves watches that start
- * in the past every 100 ms, and a compaction would cancel them.
+ * A watch starts at the current revision, so its user must read again once it is ready. etcd only serves
+ * watches that start in the past every 100 ms, and a compaction would cancel them.
  */
 import type { EtcdStream, EtcdWatchReply } from "./client.js";
 import type { EtcdConnection } from "./connection.js";
@@ -50,7 +51,8 @@ class WatchStream {
   readonly #pending: Entry[] = [];
 
   constructor(opening: Promise<EtcdStream<EtcdWatchReply>>) {
-    // No error is reported. The waiters' polls make up for the watch, and meet any fault of the server themselves.
+    // No error is reported. The waiters' polls make up for the watch, and meet any fault of the server
+    // themselves.
     const close = (): void => this.#close();
     this.#stream = opening.then((stream) => {
       stream.on("data", (reply) => this.#onReply(reply));

@@ -24,7 +24,10 @@ export interface MemcachedRead extends Read<Cas> {
 
 export const MAX_KEY_BYTES = 250;
 export const PRINTABLE: RegExp = /^[\x21-\x7e]+$/;
-/** An item may expire a second early. The clock's lag needs no margin here, since a record's times already include it. */
+/**
+ * An item may expire a second early. The clock's lag needs no margin here, since a record's times already
+ * include it.
+ */
 const ITEM_MARGIN_SECONDS = 1;
 
 /** The expiration of an item that must last until `untilMs` on the server's clock. */

@@ -1,4 +1,6 @@
-/** Several conditional updates as one ordered command, which waits for the journal or the majority only once. */
+/**
+ * Several conditional updates as one ordered command, which waits for the journal or the majority only once.
+ */
 import { BackendError, messageOf } from "../../core/errors/errors.js";
 import { fieldOf } from "../shared/field-of.js";
 import type { BulkResult, Collection } from "./client.js";
@@ -29,8 +31,8 @@ export interface Update {
 const IMMUTABLE_FIELD = 66;
 
 /**
- * Resolves to the number of updates that matched. It uses `bulkWrite`, because the driver retries that after a failover,
- * and the server then repeats none of the statements that it has already run.
+ * Resolves to the number of updates that matched. It uses `bulkWrite`, because the driver retries that after
+ * a failover, and the server then repeats none of the statements that it has already run.
  */
 export async function updateAll(
   collection: Collection,
@@ -38,7 +40,8 @@ export async function updateAll(
   { name: backend, options }: { readonly name: string; readonly options: object },
 ): Promise<number> {
   const preparations = creations.map(({ id, fields }) => upsert({ _id: id }, fields));
-  // If the filter matches nothing, the server would have to insert a document with two different ids, and refuses.
+  // If the filter matches nothing, the server would have to insert a document with two different ids, and
+  // refuses.
   if (check !== undefined) preparations.push(upsert(check, { _id: { ql: "never" } }));
   const operations = [
     ...preparations,
@@ -54,7 +57,8 @@ export async function updateAll(
     if (isConflict && stoppedAt < preparations.length) return 0;
     if (!(stoppedAt > preparations.length)) throw unwrapped(error);
 
-    // The server's own error could claim that nothing was written, and the locker wouldn't release the earlier locks.
+    // The server's own error could claim that nothing was written, and the locker wouldn't release the
+    // earlier locks.
     throw new BackendError(
       "BACKEND_REFUSED",
       { backend, detail: `a batch of writes failed midway: ${messageOf(error)}` },
@@ -62,7 +66,8 @@ export async function updateAll(
     );
   }
 
-  // A server that only imitates MongoDB might carry on. Its grants must not count, since it may have lost its data.
+  // A server that only imitates MongoDB might carry on. Its grants must not count, since it may have lost its
+  // data.
   if (check !== undefined && result.upsertedIds[creations.length] !== undefined) {
     const detail = "it has lost its metadata record, and did not reject a write that depends on it";
     throw new BackendError("BACKEND_REFUSED", { backend, detail });

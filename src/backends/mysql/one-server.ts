@@ -1,6 +1,7 @@
 /**
  * Detects several writable servers behind one address, such as a Galera cluster or an InnoDB Cluster behind a
- * router. Each server would look like a failover to the clients of the others, so the quarantines would never end.
+ * router. Each server would look like a failover to the clients of the others, so the quarantines would never
+ * end.
  */
 import { BackendError } from "../../core/errors/errors.js";
 import { isIncarnationOf, parseMetadata } from "../../core/protocol/metadata.js";
@@ -30,7 +31,10 @@ export class OneServerRule {
     this.#quarantineMs = quarantineMs;
   }
 
-  /** Opens a connection. If it is the first, or leads to a new server, also opens a second one and compares the two. */
+  /**
+   * Opens a connection. If it is the first, or leads to a new server, also opens a second one and compares
+   * the two.
+   */
   async open<C extends { readonly origin: string; end(): unknown }>(connect: () => Promise<C>): Promise<C> {
     this.#check();
     if (this.#opened !== undefined) {
@@ -52,9 +56,10 @@ export class OneServerRule {
   }
 
   /**
-   * Finding another server's metadata record once proves nothing. If A is switched over to B and back while this client is
-   * idle, the client finds B's record on A, although only one server took writes at any time. It replaces the record and
-   * waits out a quarantine. If another server takes the record over again before that ends, both are taking writes.
+   * Finding another server's metadata record once proves nothing. If A is switched over to B and back while
+   * this client is idle, the client finds B's record on A, although only one server took writes at any time.
+   * It replaces the record and waits out a quarantine. If another server takes the record over again before
+   * that ends, both are taking writes.
    */
   checkRead({ metadata, origin }: Read<unknown>): void {
     this.#check();

@@ -1,6 +1,7 @@
 /**
- * Sends the statements of one connection, and prepares those that it sends often. On MySQL 8.4, that made a lone lock
- * 5 to 20% faster. Not every server or proxy allows it, so the statement's text is always the fallback.
+ * Sends the statements of one connection, and prepares those that it sends often. On MySQL 8.4, that made a
+ * lone lock 5 to 20% faster. Not every server or proxy allows it, so the statement's text is always the
+ * fallback.
  */
 import { refusalOf } from "../shared/sql-faults.js";
 import type { OwnConnection } from "./client.js";
@@ -16,8 +17,8 @@ export interface Statement {
 /** Preparing takes a round trip, which a process that only takes a few locks would never win back. */
 export const PREPARE_AFTER_USES = 100;
 /**
- * The statement wasn't executed: the server doesn't know the command or the statement, as behind a proxy that has
- * switched servers, or it has to be prepared again, or too many statements are prepared.
+ * The statement wasn't executed: the server doesn't know the command or the statement, as behind a proxy that
+ * has switched servers, or it has to be prepared again, or too many statements are prepared.
  */
 const NOT_PREPARED: ReadonlySet<string | undefined> = new Set(["1047", "1243", "1295", "1461", "1615"]);
 
@@ -38,7 +39,8 @@ export function createStatementSender(connection: OwnConnection): (statement: St
     uses.set(statement.sql, used + 1);
     if (used < PREPARE_AFTER_USES) return sendAsText(connection, statement);
 
-    // `execute` would prepare the statement too, but then an error wouldn't show whether anything was executed.
+    // `execute` would prepare the statement too, but then an error wouldn't show whether anything was
+    // executed.
     try {
       if (used === PREPARE_AFTER_USES) await call(connection, "prepare", statement);
     } catch (error) {

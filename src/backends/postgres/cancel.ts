@@ -1,4 +1,7 @@
-/** PostgreSQL's cancel request, which pg has no public method for. See "Canceling Requests in Progress" in the server's manual. */
+/**
+ * PostgreSQL's cancel request, which pg has no public method for. See "Canceling Requests in Progress" in the
+ * server's manual.
+ */
 import { isIP, type Socket } from "node:net";
 import type { ConnectionOptions } from "node:tls";
 import { reaches, type Sockets } from "../connection/sockets.js";
@@ -10,9 +13,10 @@ const CANCEL_REQUEST = 80_877_102;
 const SSL_REQUEST = 80_877_103;
 
 /**
- * Asks the server to cancel the running statement of `busy`. Closing the connection isn't enough: a server that is waiting
- * for a synchronous standby doesn't notice that its client has gone. A pooler only forwards the request while
- * the original connection is still open. `pg_cancel_backend` would wait behind the statement in a full pooler.
+ * Asks the server to cancel the running statement of `busy`. Closing the connection isn't enough: a server
+ * that is waiting for a synchronous standby doesn't notice that its client has gone. A pooler only forwards
+ * the request while the original connection is still open. `pg_cancel_backend` would wait behind the
+ * statement in a full pooler.
  *
  * `unconnected` is a new client with the same settings, of which only the socket is used.
  */

@@ -1,6 +1,6 @@
 /**
- * Substitutes literals for a statement's parameters. Behind a pooler we send several statements in one query, and
- * such a query can't have parameters.
+ * Substitutes literals for a statement's parameters. Behind a pooler we send several statements in one query,
+ * and such a query can't have parameters.
  */
 
 /** The lookbehind skips a "$" inside a table name. A name can't start with one. */

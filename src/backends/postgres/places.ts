@@ -1,9 +1,10 @@
 /**
- * Chooses the schema of the lock table. Tools such as `drizzle-kit push` and `prisma db push` drop unknown tables
- * from `public`, so the locks get a schema of their own.
+ * Chooses the schema of the lock table. Tools such as `drizzle-kit push` and `prisma db push` drop unknown
+ * tables from `public`, so the locks get a schema of their own.
  *
- * If the first role to connect may not create that schema, the table goes into `public`. Every role then uses the
- * table that exists, regardless of its privileges, because two tables would allow two holders of one lock.
+ * If the first role to connect may not create that schema, the table goes into `public`. Every role then uses
+ * the table that exists, regardless of its privileges, because two tables would allow two holders of one
+ * lock.
  */
 const OWN = "quorum_lock";
 const PUBLIC = "public";
@@ -26,8 +27,9 @@ export function qualifiedNames({ name, schemas }: LockTable): readonly [string, 
 }
 
 /**
- * SQL that creates the table, unless it exists in one of its schemas. It checks the catalog, which every role may
- * read. The advisory lock prevents two clients from creating it concurrently, possibly in different schemas.
+ * SQL that creates the table, unless it exists in one of its schemas. It checks the catalog, which every role
+ * may read. The advisory lock prevents two clients from creating it concurrently, possibly in different
+ * schemas.
  */
 export function createUnlessExists(table: LockTable, columns: string): string {
   const [schema] = table.schemas;

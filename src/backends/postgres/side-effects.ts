@@ -1,10 +1,11 @@
 /**
  * Finds what our table breaks in the application's database, because no migration has prepared for it.
  *
- * - A role's privileges in `public` don't extend to our schema. So pg_dump fails, and if a migration has taken the first
- *   lock, the application can take none. We never grant anything ourselves, because the table reveals the owner of each
- *   lock and the errors of jobs.
- * - A publication of all tables includes ours. A subscriber that lacks it stops applying changes to any table.
+ * - A role's privileges in `public` don't extend to our schema. So pg_dump fails, and if a migration has
+ *   taken the first lock, the application can take none. We never grant anything ourselves, because the table
+ *   reveals the owner of each lock and the errors of jobs.
+ * - A publication of all tables includes ours. A subscriber that lacks it stops applying changes to any
+ *   table.
  */
 import { formatList } from "../../core/errors/format.js";
 import type { Finding } from "../../core/store/backend.js";
@@ -51,12 +52,18 @@ export function parseNeighbors(column: string | null | undefined): Neighbors {
   return JSON.parse(String(column)) as Neighbors;
 }
 
-/** The roles that can read the lock table as well as the application's. Our other advice must not take that away. */
+/**
+ * The roles that can read the lock table as well as the application's. Our other advice must not take that
+ * away.
+ */
 export function allowedReaders({ readers }: Neighbors): readonly string[] {
   return Object.keys(readers ?? {}).filter((role) => readers?.[role]);
 }
 
-/** The publisher can't see a subscriber's tables. But a subscriber that lacks ours disconnects at our first write. */
+/**
+ * The publisher can't see a subscriber's tables. But a subscriber that lacks ours disconnects at our first
+ * write.
+ */
 function replicationFindings(
   { publications, hasStoppedSubscriber }: Neighbors,
   table: Table,

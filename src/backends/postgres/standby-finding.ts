@@ -38,7 +38,9 @@ export function standbyFinding([setting, connectedNames]: Row): Finding {
   return good("durability", `a failover to ${connected.join(" or ")} is lossless`);
 }
 
-/** Parses "[FIRST | ANY] COUNT (NAME, ...)" or "NAME, ...". Names may be quoted, and are never case-sensitive. */
+/**
+ * Parses "[FIRST | ANY] COUNT (NAME, ...)" or "NAME, ...". Names may be quoted, and are never case-sensitive.
+ */
 function parseStandbyNames(setting: string): {
   readonly required: number;
   readonly names: readonly string[];

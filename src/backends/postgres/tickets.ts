@@ -37,7 +37,10 @@ const TICKET = /^(\d{20}) (\d{16}) (.*)$/s;
 const ADDRESS = /^(ql_[0-9a-f]{16})\|(.*)$/s;
 const ID = /^(.*)\|(ql_[0-9a-f]{16})$/s;
 
-/** The session's name for a waiter. The ticket id comes first, so that all backends break ties in the same way. */
+/**
+ * The session's name for a waiter. The ticket id comes first, so that all backends break ties in the same
+ * way.
+ */
 export function waiterId(ticketId: string, channel: string): string {
   return `${ticketId}|${channel}`;
 }

@@ -1,4 +1,6 @@
-/** Keeps a connection of the adapter's own open: to a server, a Cluster, or the primary of a Sentinel group. */
+/**
+ * Keeps a connection of the adapter's own open: to a server, a Cluster, or the primary of a Sentinel group.
+ */
 import { KeptConnection, type OpenConnection } from "../connection/kept-connection.js";
 import { connectTimeoutOf, nameOf, type RedisLike } from "./client.js";
 import { dial } from "./dial.js";

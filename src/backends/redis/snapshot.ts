@@ -1,9 +1,10 @@
 /**
- * Makes a server persist its data after a reconfiguration. Otherwise a restart could load an older snapshot, and
- * bring back a membership that is no longer in effect.
+ * Makes a server persist its data after a reconfiguration. Otherwise a restart could load an older snapshot,
+ * and bring back a membership that is no longer in effect.
  *
- * We use BGSAVE, because SAVE blocks the server. We also only do so if the server has or takes snapshots anyway. On any
- * other server we would create a file that is never updated, and that every restart would load.
+ * We use BGSAVE, because SAVE blocks the server. We also only do so if the server has or takes snapshots
+ * anyway. On any other server we would create a file that is never updated, and that every restart would
+ * load.
  */
 import { BackendError } from "../../core/errors/errors.js";
 import { orDenied } from "../../core/store/backend-errors.js";

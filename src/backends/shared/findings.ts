@@ -1,7 +1,10 @@
 /** Constructors for the findings of a health check. */
 import type { Finding } from "../../core/store/backend.js";
 
-/** From this share of its limit, a server's storage is a problem, so that `check` fails while locks still work. */
+/**
+ * From this share of its limit, a server's storage is a problem, so that `check` fails while locks still
+ * work.
+ */
 export const NEARLY_FULL = 0.8;
 
 export function good(topic: Finding["topic"], text: string): Finding {

@@ -1,4 +1,6 @@
-/** Helpers for stores whose paths can't hold every key, so that each record is stored under a hash of its key. */
+/**
+ * Helpers for stores whose paths can't hold every key, so that each record is stored under a hash of its key.
+ */
 import { hash } from "node:crypto";
 import { isExpired, withoutExpired } from "../../core/protocol/lock-record.js";
 import type { ClockReading } from "../../core/protocol/time.js";
@@ -8,16 +10,16 @@ import type { ListPage, ListRequest } from "../../core/store/replies.js";
 const FOLDERS_AT_ONCE = 8;
 
 /**
- * The path of a record: a folder of 2 hex digits, and a name of 62. The 256 folders let a store be listed in pages.
- * The record itself contains the full key.
+ * The path of a record: a folder of 2 hex digits, and a name of 62. The 256 folders let a store be listed in
+ * pages. The record itself contains the full key.
  */
 export function hashedKey(key: string): string {
   return hash("sha256", key).replace(/^../, "$&/");
 }
 
 /**
- * A digest of one record's text. Incarnations and owners are random, so a seal is never reused, not even after a
- * wipe. A write that requires the seal to exist is therefore conditional on exactly that record.
+ * A digest of one record's text. Incarnations and owners are random, so a seal is never reused, not even
+ * after a wipe. A write that requires the seal to exist is therefore conditional on exactly that record.
  */
 export function sealOf(metadataText: string): string {
   return hash("sha256", metadataText).slice(0, 32);

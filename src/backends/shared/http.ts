@@ -10,7 +10,10 @@ const NOT_SENT =
 /** The `Date` header has a resolution of one second. */
 const DATE_GRAIN_MS = 1_000;
 
-/** Reads a server's clock from its `Date` header. Throws `BACKEND_UNSUPPORTED` if the header is missing or invalid. */
+/**
+ * Reads a server's clock from its `Date` header. Throws `BACKEND_UNSUPPORTED` if the header is missing or
+ * invalid.
+ */
 export function clockIn(backend: string, date: unknown): ClockReading {
   const atLeastMs = typeof date === "string" ? Date.parse(date) : Number.NaN;
   if (Number.isNaN(atLeastMs)) {
@@ -22,8 +25,8 @@ export function clockIn(backend: string, date: unknown): ClockReading {
 }
 
 /**
- * Converts a network error to `BACKEND_NOT_CONNECTED` if the request was definitely not sent, and otherwise to
- * `BACKEND_DISCONNECTED`.
+ * Converts a network error to `BACKEND_NOT_CONNECTED` if the request was definitely not sent, and otherwise
+ * to `BACKEND_DISCONNECTED`.
  */
 export function unanswered(name: string, error: unknown): BackendError {
   const wasSent = !codesOf(error).some((code) => NOT_SENT.test(code));

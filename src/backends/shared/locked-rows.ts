@@ -1,10 +1,11 @@
 /**
- * Keeps rows that another transaction has locked from occupying the connection. A write waits 50 ms for such a row on
- * PostgreSQL, and a whole second on MySQL, which has no shorter timeout. If an operator forgot to commit a change to two
- * rows, the retries on those keys would leave no time for other locks, or for renewals.
+ * Keeps rows that another transaction has locked from occupying the connection. A write waits 50 ms for such
+ * a row on PostgreSQL, and a whole second on MySQL, which has no shorter timeout. If an operator forgot to
+ * commit a change to two rows, the retries on those keys would leave no time for other locks, or for
+ * renewals.
  *
- * So after one write has waited in vain, the writes of the next few seconds check their rows first, without waiting.
- * It is the lane that repeats them (`core/store/lane.ts`).
+ * So after one write has waited in vain, the writes of the next few seconds check their rows first, without
+ * waiting. It is the lane that repeats them (`core/store/lane.ts`).
  */
 import { BackendError } from "../../core/errors/errors.js";
 import type { LockedRecords } from "../../core/store/store.js";
@@ -36,14 +37,20 @@ export class LockedRows<Connection> implements LockedRecords {
   readonly isCauseOf: (error: unknown) => boolean = isRowLocked;
   readonly #options: LockedRowsOptions<Connection>;
   #checksUntilMs = 0;
-  /** By key in hex: the errors of writes that passed the check and still waited a second, as an insert into a locked gap does. */
+  /**
+   * By key in hex: the errors of writes that passed the check and still waited a second, as an insert into a
+   * locked gap does.
+   */
   readonly #undetected = new Map<string, BackendError>();
 
   constructor(options: LockedRowsOptions<Connection>) {
     this.#options = options;
   }
 
-  /** A slow commit locks its rows for long. If that split every batch, each write would need a slow commit of its own. */
+  /**
+   * A slow commit locks its rows for long. If that split every batch, each write would need a slow commit of
+   * its own.
+   */
   nextTry({ waitedMs, isAlone }: Parameters<LockedRecords["nextTry"]>[0]): Promise<void> | undefined {
     const limitMs = Math.max(this.#options.lockWaitMs(), isAlone ? MIN_WAIT_MS : 0);
     return waitedMs < limitMs ? realTime.sleep(RETRY_DELAY_MS) : undefined;

@@ -18,7 +18,10 @@ const CHECKS: Readonly<Record<string, Check>> = {
 };
 const FLAG: Check = ["true or false", (value: unknown) => typeof value === "boolean"];
 
-/** Validates `given` and fills in the defaults. `defaults` must list every option that the adapter accepts. Its `name` gets the kind as a prefix. */
+/**
+ * Validates `given` and fills in the defaults. `defaults` must list every option that the adapter accepts.
+ * Its `name` gets the kind as a prefix.
+ */
 export function readOptions<
   Options extends object,
   const Defaults extends { [Name in keyof Required<Options>]: Options[Name] } & { name: string },

@@ -5,7 +5,9 @@
 import { BackendError } from "../../core/errors/errors.js";
 import { withTimeout } from "./with-timeout.js";
 
-/** The user's connection may be busy for hours, as with BLPOP, and that must not keep anybody from locking. */
+/**
+ * The user's connection may be busy for hours, as with BLPOP, and that must not keep anybody from locking.
+ */
 const MAX_ASK_MS = 500;
 
 export class SelectedDatabase {

@@ -10,8 +10,8 @@ const MYSQL_BACKUP =
   "--single-transaction, or move the lock table to a database of its own, as quorum-lock check shows";
 
 /**
- * Indexed by PostgreSQL's SQLSTATE, or by the error number of MySQL and MariaDB. Except for `BACKEND_DISCONNECTED`,
- * the server has rolled the statement back.
+ * Indexed by PostgreSQL's SQLSTATE, or by the error number of MySQL and MariaDB. Except for
+ * `BACKEND_DISCONNECTED`, the server has rolled the statement back.
  */
 const MEANINGS: readonly (readonly [codes: string, code: BackendErrorCode, what: string, remedy?: string])[] =
   [
@@ -59,8 +59,8 @@ const MEANINGS: readonly (readonly [codes: string, code: BackendErrorCode, what:
   ];
 
 /**
- * PgBouncer and Supabase use non-standard codes, or one code for everything, so their errors are matched by text.
- * The first entry is pg's own error when no password is configured.
+ * PgBouncer and Supabase use non-standard codes, or one code for everything, so their errors are matched by
+ * text. The first entry is pg's own error when no password is configured.
  */
 const POOLER_ERRORS: readonly (readonly [words: RegExp, code: BackendErrorCode, what: string])[] = [
   [/password must be a string/, "BACKEND_AUTH", "a password is required"],
@@ -68,7 +68,9 @@ const POOLER_ERRORS: readonly (readonly [words: RegExp, code: BackendErrorCode, 
   [/max client|no more connections/i, "BACKEND_BUSY", "it has reached its connection limit"],
 ];
 
-/** After these errors, the connection is replaced. A new one may reach another server, or get other defaults. */
+/**
+ * After these errors, the connection is replaced. A new one may reach another server, or get other defaults.
+ */
 export const DROPPED_AFTER: ReadonlySet<BackendErrorCode> = new Set([
   "BACKEND_DISCONNECTED",
   "BACKEND_TIMEOUT",
@@ -98,8 +100,9 @@ export function faultOf(backend: string, error: unknown): BackendError {
 }
 
 /**
- * For the error of a statement that sets up a connection. The server is reachable, so a refusal must not look like a
- * connection error. `statement` is for a refusal that may not name what it is about. Other errors pass through.
+ * For the error of a statement that sets up a connection. The server is reachable, so a refusal must not look
+ * like a connection error. `statement` is for a refusal that may not name what it is about. Other errors pass
+ * through.
  */
 export function setupFaultOf(backend: string, error: unknown, statement?: string): unknown {
   const refusal = refusalOf(error);

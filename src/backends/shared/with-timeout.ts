@@ -1,4 +1,6 @@
-/** A timeout for custom adapters whose client library has none. The built-in adapters use `link.ts` instead. */
+/**
+ * A timeout for custom adapters whose client library has none. The built-in adapters use `link.ts` instead.
+ */
 import { BackendError } from "../../core/errors/errors.js";
 import { MAY_STILL_EXECUTE } from "../../core/errors/remedies.js";
 import { formatMs } from "../../core/errors/format.js";

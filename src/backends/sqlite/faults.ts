@@ -22,8 +22,8 @@ const RESULTS: readonly (readonly [result: number, name: string, ...meaning: Mea
 function meaningOf(error: unknown): Meaning | undefined {
   if (!(error instanceof Error)) return undefined;
   const { errcode, rawCode, code } = error as { errcode?: number; rawCode?: number; code?: unknown };
-  // node:sqlite reports a number, and the other libraries a name such as "SQLITE_BUSY_SNAPSHOT". If libsql can't
-  // open the file, the code is only in the message.
+  // node:sqlite reports a number, and the other libraries a name such as "SQLITE_BUSY_SNAPSHOT". If libsql
+  // can't open the file, the code is only in the message.
   const number = Number(errcode ?? rawCode ?? /Unable to open.*: (\d+)/.exec(error.message)?.[1]) & 255;
   const name = typeof code === "string" ? /^SQLITE_([A-Z]+)/.exec(code)?.[1] : undefined;
   const known = RESULTS.find(([result, label]) => result === number || label === name);

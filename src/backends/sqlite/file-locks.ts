@@ -1,13 +1,13 @@
 /**
- * SQLite coordinates through POSIX locks. They belong to the process, and closing any descriptor of a file drops
- * all of them (https://sqlite.org/howtocorrupt.html, section 2.2). Two things can go wrong:
+ * SQLite coordinates through POSIX locks. They belong to the process, and closing any descriptor of a file
+ * drops all of them (https://sqlite.org/howtocorrupt.html, section 2.2). Two things can go wrong:
  *
  * - The process opens the file with a second copy of SQLite. That copy assumes that it is the only user, and
  *   deletes the write-ahead log when it closes. So we use the application's copy, or a file of our own.
  * - The process copies the file for a backup. Then the next short command assumes that it is the only user.
  *
- * Either way, the process would go on committing to a log that nobody else sees, and every lock could have two
- * holders. Nothing here opens the file, since that would do the very same harm.
+ * Either way, the process would go on committing to a log that nobody else sees, and every lock could have
+ * two holders. Nothing here opens the file, since that would do the very same harm.
  */
 import {
   closeSync,
@@ -74,8 +74,9 @@ export class LogWatch {
 }
 
 /**
- * When a process runs out of work, the drivers close their connections, which deletes whichever log has the file's name. If that
- * is another process's by now, its commits would be lost. An explicit exit, after all other listeners, skips that cleanup.
+ * When a process runs out of work, the drivers close their connections, which deletes whichever log has the
+ * file's name. If that is another process's by now, its commits would be lost. An explicit exit, after all
+ * other listeners, skips that cleanup.
  */
 function spareReplacedLogs(): void {
   if ([...watches].some((watch) => watch.isReplaced)) process.once("exit", () => process.exit());

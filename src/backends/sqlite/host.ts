@@ -1,6 +1,6 @@
 /**
- * The host's clocks and file systems. A lock in a file expires by a monotonic clock that all processes on the host
- * share. We only have such a clock on Linux, and use the wall clock elsewhere.
+ * The host's clocks and file systems. A lock in a file expires by a monotonic clock that all processes on the
+ * host share. We only have such a clock on Linux, and use the wall clock elsewhere.
  */
 import { readFileSync, realpathSync, statfsSync } from "node:fs";
 import { open } from "node:fs/promises";
@@ -34,7 +34,8 @@ const MOUNTS = "/proc/self/mountinfo";
 export function thisHost(): Host {
   const bootId = ifAvailable(() => readFileSync(BOOT_ID, "utf8").trim());
   const aheadMs = clockAheadMs();
-  // On Linux this is CLOCK_MONOTONIC. `performance.now()` wouldn't do, because it starts at 0 in each process.
+  // On Linux this is CLOCK_MONOTONIC. `performance.now()` wouldn't do, because it starts at 0 in each
+  // process.
   const sinceBootMs = (): number => Number(hrtime.bigint()) / 1e6 - aheadMs;
   return {
     bootId: bootId ?? "wall",

@@ -1,4 +1,7 @@
-/** Opens the file of a `sqlite:` URL, unless the application may use it with another driver. See `file-locks.ts`. */
+/**
+ * Opens the file of a `sqlite:` URL, unless the application may use it with another driver. See
+ * `file-locks.ts`.
+ */
 import { accessSync, constants, existsSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { getEnvironmentData, setEnvironmentData } from "node:worker_threads";
@@ -50,8 +53,9 @@ export function openByPath(
 }
 
 /**
- * Prepares no statement, because libsql stays open until those are garbage-collected. By then, the application may have opened the
- * file with its own driver. If the file is busy or broken, the adapter looks again, and reports that.
+ * Prepares no statement, because libsql stays open until those are garbage-collected. By then, the
+ * application may have opened the file with its own driver. If the file is busy or broken, the adapter looks
+ * again, and reports that.
  */
 function hasForeignTable(database: SqliteLike): boolean {
   const constraint = "no_foreign_table";

@@ -5,10 +5,10 @@ export interface SqliteBackendOptions {
   /** The lock table. Default "quorum_lock". */
   readonly table?: string | undefined;
   /**
-   * SQLite's `synchronous` setting. With "normal", the default, grants survive a process crash, but a power failure
-   * may lose the latest counters. The order of tokens then depends on the wall clock. With "full", counters survive
-   * a power failure too, at the cost of one disk sync per write. Locks are safe with either, because their holders
-   * die with the host. Job records are always synced to disk.
+   * SQLite's `synchronous` setting. With "normal", the default, grants survive a process crash, but a power
+   * failure may lose the latest counters. The order of tokens then depends on the wall clock. With "full",
+   * counters survive a power failure too, at the cost of one disk sync per write. Locks are safe with either,
+   * because their holders die with the host. Job records are always synced to disk.
    */
   readonly synchronous?: "normal" | "full" | undefined;
 }

@@ -1,10 +1,10 @@
 /**
  * `locker.admin.bootstrap()` and `quorum-lock init`: skips the startup wait of new servers.
  *
- * Suppose A and B restart under a lease, and C
- * still stores the membership. If this ended the quarantines of A and B, they would grant the key again. So it writes
- * nothing once any server shows that the deployment has been used. Servers that have all restarted empty look new,
- * though, and a holder that has outlived them would get a rival. So it must not run whenever an application starts.
+ * Suppose A and B restart under a lease, and C still stores the membership. If this ended the quarantines of
+ * A and B, they would grant the key again. So it writes nothing once any server shows that the deployment has
+ * been used. Servers that have all restarted empty look new, though, and a holder that has outlived them
+ * would get a rival. So it must not run whenever an application starts.
  *
  * With `force`, it recovers a deployment that has lost its membership. That never ends a quarantine either.
  */
@@ -48,9 +48,10 @@ export interface BootstrapReport {
 /** Options for `locker.admin.bootstrap`. */
 export interface BootstrapOptions {
   /**
-   * Recovers a deployment whose other members are permanently gone. It installs a membership on the listed backends, of
-   * which a quorum must respond, and locking resumes within one quarantine. Use this only if no running client can reach
-   * the missing members, because such a client could keep taking locks there. Default false.
+   * Recovers a deployment whose other members are permanently gone. It installs a membership on the listed
+   * backends, of which a quorum must respond, and locking resumes within one quarantine. Use this only if no
+   * running client can reach the missing members, because such a client could keep taking locks there.
+   * Default false.
    */
   readonly force?: boolean | undefined;
 }
@@ -149,7 +150,8 @@ async function endStartupWait(core: LockerCore, endpoint: Endpoint): Promise<Ans
   const status = await statusOf(core, endpoint);
   if (status.kind === "fault" || serverStateOf(status.reply).phase !== "startup-wait") return status;
 
-  // If the request is late, and the server has restarted or been reclaimed by then, one of these two no longer matches.
+  // If the request is late, and the server has restarted or been reclaimed by then, one of these two no
+  // longer matches.
   const { incarnation, membership } = status.reply.identity;
   return ask(core, endpoint, (session) => session.endQuarantine(incarnation, { membership }));
 }
@@ -175,7 +177,8 @@ async function recover(core: LockerCore, startedAt: Instant): Promise<BootstrapR
       const needsIt = usable === undefined || (membership.view.isEmpty(index) && usable.ids.includes(self));
       if (status.kind === "fault" || !needsIt) return status;
 
-      // A forced membership starts a whole quarantine, since leases on the missing members may still be valid.
+      // A forced membership starts a whole quarantine, since leases on the missing members may still be
+      // valid.
       const { incarnation, membership: leftover } = status.reply.identity;
       const text = formatMembership({ ...chosen, self });
       const answer = await ask(core, endpoint, (session) =>
@@ -194,7 +197,10 @@ async function recover(core: LockerCore, startedAt: Instant): Promise<BootstrapR
   return initialized.length === 0 ? IN_USE : { outcome: "recovered", initialized };
 }
 
-/** Undefined if there is no membership, its bootstrap never completed, or too few of its members are left for a quorum. */
+/**
+ * Undefined if there is no membership, its bootstrap never completed, or too few of its members are left for
+ * a quorum.
+ */
 function usableMembership({ membership }: LockerCore, statuses: Survey["answers"]): Membership | undefined {
   const problem = membership.problem();
   if (problem !== undefined && problem.code !== "DEPLOYMENT_MISMATCH") throw problem;
@@ -221,7 +227,10 @@ function statusOf(core: LockerCore, endpoint: Endpoint): Promise<Answer<StatusRe
   return ask(core, endpoint, (session) => session.status());
 }
 
-/** Also passes the reply to the tracker, which works out the membership, and which backends vote, from all replies. */
+/**
+ * Also passes the reply to the tracker, which works out the membership, and which backends vote, from all
+ * replies.
+ */
 async function ask(
   core: LockerCore,
   endpoint: Endpoint,

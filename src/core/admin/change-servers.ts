@@ -1,16 +1,19 @@
 /**
  * Changes the membership to this locker's endpoint list, by the rules of `protocol/reconfiguration.ts`.
  *
- * The command keeps no progress of its own. Each round reads all servers and does one thing, so a command that is
- * interrupted can simply be run again:
+ * The command keeps no progress of its own. Each round reads all servers and does one thing, so a command
+ * that is interrupted can simply be run again:
  *
- * 1. Read. Register our ballot on every server, which locks out older commands, and read what each one stores.
+ * 1. Read. Register our ballot on every server, which locks out older commands, and read what each one
+ *    stores.
  * 2. Repair the servers that don't store the current membership, or that store another server's id.
- * 3. Wait until leases from the previous membership have expired, copy the job records, and save everything to disk.
+ * 3. Wait until leases from the previous membership have expired, copy the job records, and save everything
+ *    to disk.
  * 4. Give each new server its member id.
  * 5. Switch to the next membership in two phases: prepare it on all current members, then commit it.
  *
- * The command only ends in a round that finds nothing to do, so it has read its result back from every server.
+ * The command only ends in a round that finds nothing to do, so it has read its result back from every
+ * server.
  */
 import type { BackendSession, MembershipUpdateReply, StatusReply, Caller } from "../store/backend.js";
 import type { MembershipUpdate } from "../protocol/metadata.js";
@@ -53,7 +56,9 @@ import {
 import { FORCE_INIT } from "../errors/remedies.js";
 
 export const CHANGE_KEY = "quorum-lock:change-servers";
-/** An unreachable server may just be restarting. After this long the command gives up, and can be run again. */
+/**
+ * An unreachable server may just be restarting. After this long the command gives up, and can be run again.
+ */
 const GIVE_UP_AFTER_MS = 120_000;
 /** How often in a row copying the job records may fail before the command goes on without them. */
 const MAX_FAILED_COPIES = 20;
@@ -184,7 +189,8 @@ class Reconfiguration {
             endpoint.identity?.serverId === status.identity.serverId,
         );
         if (this.#isBallotRegistered && areAllInView) return servers;
-        // An older command could still write during the first pass. From now on the servers reject it, so read again.
+        // An older command could still write during the first pass. From now on the servers reject it, so
+        // read again.
         this.#isBallotRegistered = true;
         continue;
       }
@@ -199,7 +205,10 @@ class Reconfiguration {
     }
   }
 
-  /** True for a silent server that is being removed, if it is no longer a member or the operator has stopped it. */
+  /**
+   * True for a silent server that is being removed, if it is no longer a member or the operator has stopped
+   * it.
+   */
   #isDispensable(endpoint: Endpoint): boolean {
     const { othersAreStopped = false } = this.#options;
     const without = namesToRemove(this.#core, this.#options);
@@ -218,8 +227,8 @@ class Reconfiguration {
     if (stored.kind === "fault") return stored.error;
     if (stored.reply.result !== "preempted") return { endpoint, status: status.reply, stored: stored.reply };
 
-    // A higher ballot that appears after ours was accepted belongs to a newer command, which takes over. One that was
-    // there from the start is left over from an earlier command, so we outbid it in the next pass.
+    // A higher ballot that appears after ours was accepted belongs to a newer command, which takes over. One
+    // that was there from the start is left over from an earlier command, so we outbid it in the next pass.
     if (this.#isBallotRegistered) throw preemptedError(endpoint);
     this.#ballot = stored.reply.ballot + 1n;
     return preemptedError(endpoint);
@@ -237,8 +246,9 @@ class Reconfiguration {
   }
 
   /**
-   * Members that we can't reach never hear of the change. If A and B are merely partitioned away while C moves on
-   * without them, they still form a quorum of the old membership. So the operator must confirm that they are stopped.
+   * Members that we can't reach never hear of the change. If A and B are merely partitioned away while C
+   * moves on without them, they still form a quorum of the old membership. So the operator must confirm that
+   * they are stopped.
    */
   #requireConfirmedStops(current: Membership, { stopped }: TargetMembership): void {
     if (stopped.size === 0 || this.#options.othersAreStopped === true) return;
@@ -271,16 +281,17 @@ class Reconfiguration {
       throw new BackendError("BACKEND_NOT_A_MEMBER", { backend: first.endpoint.backend.name, detail });
     }
 
-    // Our reads make this locker repair empty and outdated members, as any client would. What remains are twins, and
-    // servers with the leftovers of another deployment, which a client may not always overwrite.
+    // Our reads make this locker repair empty and outdated members, as any client would. What remains are
+    // twins, and servers with the leftovers of another deployment, which a client may not always overwrite.
     const stuck = outdated.filter(({ endpoint: { index } }) => view.isTwin(index) || view.isLeftover(index));
     await Promise.all(stuck.map((server) => this.#assignId(server, current)));
     await this.#sleep(POLL_INTERVAL_MS);
   }
 
   /**
-   * Writes the current membership to a server, with its member id. A server that is no member gets a random id, and no
-   * vote. A member's id that is derived from the address could already belong to a server that had this address earlier.
+   * Writes the current membership to a server, with its member id. A server that is no member gets a random
+   * id, and no vote. A member's id that is derived from the address could already belong to a server that had
+   * this address earlier.
    */
   async #assignId(server: IdentifiedServer, current: Membership): Promise<void> {
     const self = current.ids.includes(server.id) ? server.id : shortHash(this.#core.system.newOwner());
@@ -299,7 +310,8 @@ class Reconfiguration {
     const { current, target, servers, members } = round;
     const stableForMs = this.#stableForMs(round);
 
-    // A pending step comes first, whatever our target is. An interrupted command may have committed it somewhere.
+    // A pending step comes first, whatever our target is. An interrupted command may have committed it
+    // somewhere.
     const pending = parseMembership(
       members.find(({ stored }) => stored.pending !== undefined)?.stored.pending,
     );
@@ -310,8 +322,9 @@ class Reconfiguration {
   }
 
   /**
-   * How long all members have stored the current membership. A restart starts the count again: the server may have
-   * come back with the previous membership from a snapshot, and we can't know what it granted before it was repaired.
+   * How long all members have stored the current membership. A restart starts the count again: the server may
+   * have come back with the previous membership from a snapshot, and we can't know what it granted before it
+   * was repaired.
    */
   #stableForMs({ current: { changeId }, members }: Round): number {
     const { system } = this.#core;
@@ -323,14 +336,19 @@ class Reconfiguration {
     return elapsedMs(this.#stable.since, system.nowIncludingSuspend());
   }
 
-  /** Asks members and removed servers to save to disk. Resolves to the names of those that haven't finished. */
+  /**
+   * Asks members and removed servers to save to disk. Resolves to the names of those that haven't finished.
+   */
   async #save({ current, servers }: Round): Promise<readonly string[]> {
     const inUse = servers.filter(({ stored }) => stored.membership !== undefined);
     const areDone = await Promise.all(inUse.map((server) => this.#saveOn(server, current)));
     return inUse.filter((_, i) => areDone[i] === false).map(({ endpoint }) => endpoint.backend.name);
   }
 
-  /** Resolves to true once there is nothing to wait for. A server that can't save is reported, and then skipped. */
+  /**
+   * Resolves to true once there is nothing to wait for. A server that can't save is reported, and then
+   * skipped.
+   */
   async #saveOn({ endpoint, status }: ServerState, current: Membership): Promise<boolean> {
     const version = `${current.changeId} ${status.identity.incarnation}`;
     if (this.#saved.get(endpoint) === version) return true;
@@ -350,11 +368,11 @@ class Reconfiguration {
   // Copying
 
   /**
-   * Copies the job records to all members of `current` and `next`, unless that has been done. Resolves to true if it
-   * took time, so that the servers must be read again.
+   * Copies the job records to all members of `current` and `next`, unless that has been done. Resolves to
+   * true if it took time, so that the servers must be read again.
    *
-   * A run that is claimed after the copy is on a quorum of `current`, so some member of `next` has it. The copy before
-   * the following step, or the one at the end, spreads it from there.
+   * A run that is claimed after the copy is on a quorum of `current`, so some member of `next` has it. The
+   * copy before the following step, or the one at the end, spreads it from there.
    */
   async #copyJobs(
     { current, target, servers, members }: Round,
@@ -395,9 +413,13 @@ class Reconfiguration {
 
   // Switching
 
-  /** Prepares `next` on all current members, and only then commits it. After any failure, the next round retries. */
+  /**
+   * Prepares `next` on all current members, and only then commits it. After any failure, the next round
+   * retries.
+   */
   async #switchTo(next: Membership, { current, servers, members }: Round): Promise<void> {
-    // `next` only has placeholders for these servers. The next round plans the step again, with the ids that they store.
+    // `next` only has placeholders for these servers. The next round plans the step again, with the ids that
+    // they store.
     const unnamed = servers.filter((server) => next.ids.includes(server.id) && !storesItsId(current, server));
     if (unnamed.length > 0) {
       await Promise.all(unnamed.map((server) => this.#assignId(server, current)));
@@ -412,7 +434,8 @@ class Reconfiguration {
     );
     if (prepared.some((reply) => reply?.result !== "written")) return;
 
-    // Departing members get the new membership too, so that clients which still list them learn of the change.
+    // Departing members get the new membership too, so that clients which still list them learn of the
+    // change.
     await Promise.all(
       servers.map(async (server) => {
         const wasMember = members.includes(server);
@@ -427,7 +450,10 @@ class Reconfiguration {
     );
   }
 
-  /** Writes `next` if the server is unchanged since the round was read. Resolves to undefined if the request fails. */
+  /**
+   * Writes `next` if the server is unchanged since the round was read. Resolves to undefined if the request
+   * fails.
+   */
   async #update(
     { endpoint, status, stored }: ServerState,
     expectedPending: string | undefined,
@@ -462,8 +488,8 @@ class Reconfiguration {
 }
 
 /**
- * True for a member that doesn't store the current membership. It is also true for a removed server with an older
- * version, because clients that list it could otherwise go on following that version, and for any twin.
+ * True for a member that doesn't store the current membership. It is also true for a removed server with an
+ * older version, because clients that list it could otherwise go on following that version, and for any twin.
  */
 function isOutdated({ current, members }: Round, server: IdentifiedServer): boolean {
   const stored = parseMembership(server.stored.membership);
@@ -474,8 +500,8 @@ function isOutdated({ current, members }: Round, server: IdentifiedServer): bool
 }
 
 /**
- * Two addresses lead to one server in the middle of a swap. That server would look like its own twin, and get another
- * member's id. So the command waits, as for a server that is missing.
+ * Two addresses lead to one server in the middle of a swap. That server would look like its own twin, and get
+ * another member's id. So the command waits, as for a server that is missing.
  */
 function duplicateAmong(servers: readonly ServerState[]): BackendError | undefined {
   for (const server of servers) {

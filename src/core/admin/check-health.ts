@@ -21,7 +21,10 @@ export interface BackendHealth {
   /** The round-trip time on an open connection, in milliseconds. Undefined if the backend didn't respond. */
   readonly latencyMs: number | undefined;
   readonly health: Answer<HealthCheck>;
-  /** Set if the server answers reads but has rejected a write, for example because it is full or this user may only read. */
+  /**
+   * Set if the server answers reads but has rejected a write, for example because it is full or this user may
+   * only read.
+   */
   readonly writeDenial?: BackendError | undefined;
   /** Undefined if the store doesn't report its clock. */
   readonly clock: ClockOffset | undefined;
@@ -29,7 +32,10 @@ export interface BackendHealth {
   readonly sameServerAs: readonly string[];
   /** The backend belongs to another deployment, so it has no vote in this one. */
   readonly isForeign: boolean;
-  /** The backend is a member. A foreign backend that is not a member prevents new clients from acquiring any lock. */
+  /**
+   * The backend is a member. A foreign backend that is not a member prevents new clients from acquiring any
+   * lock.
+   */
   readonly isMember: boolean;
   /** The backend stores the membership that this locker follows. */
   readonly isCurrent: boolean;
@@ -70,7 +76,9 @@ export async function checkAllBackends(
   return examineAll(core);
 }
 
-/** An empty server can't reject a wrong `durable`, and would store it. Its own settings are the only warning. */
+/**
+ * An empty server can't reject a wrong `durable`, and would store it. Its own settings are the only warning.
+ */
 function mayRecover(each: BackendHealth): boolean {
   const { health } = each;
   if (!each.awaitsClient || health.kind === "fault") return false;
@@ -78,8 +86,8 @@ function mayRecover(each: BackendHealth): boolean {
 }
 
 /**
- * Only clients start a quarantine, and restore a member's membership. On idle servers, an operator who waits for a
- * restarted member to vote would otherwise wait until the next job runs.
+ * Only clients start a quarantine, and restore a member's membership. On idle servers, an operator who waits
+ * for a restarted member to vote would otherwise wait until the next job runs.
  */
 async function startRecovery(core: LockerCore, examined: readonly BackendHealth[]): Promise<void> {
   const { endpoints, membership } = core;

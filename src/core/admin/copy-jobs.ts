@@ -1,11 +1,14 @@
 /**
- * Merges the records of all jobs into servers that may lack them: new members, and members that have lost data.
+ * Merges the records of all jobs into servers that may lack them: new members, and members that have lost
+ * data.
  *
- * Suppose a monthly job has run, and A, B and C are then restarted or replaced one by one. Without this, its claim and its
- * history would be gone with the last of them, and the next call of `runOnce` would repeat the run.
+ * Suppose a monthly job has run, and A, B and C are then restarted or replaced one by one. Without this, its
+ * claim and its history would be gone with the last of them, and the next call of `runOnce` would repeat the
+ * run.
  *
- * Copying never makes a run due. Only a server that has lost no data since the scheduled time can declare that
- * (`jobs/rules/last-run.ts`), and a copy doesn't change when a server last lost data. A claim keeps its age.
+ * Copying never makes a run due. Only a server that has lost no data since the scheduled time can declare
+ * that (`jobs/rules/last-run.ts`), and a copy doesn't change when a server last lost data. A claim keeps its
+ * age.
  */
 import { BackendError, type BackendErrorCode } from "../errors/errors.js";
 import type { Endpoint } from "../locker/endpoint/endpoint.js";
@@ -38,8 +41,8 @@ export interface CopyResult {
 }
 
 /**
- * Copies from the members to each other, and to the servers that are `joining`. Skips backends that only store locks.
- * Rejects only with `CLOSED`.
+ * Copies from the members to each other, and to the servers that are `joining`. Skips backends that only
+ * store locks. Rejects only with `CLOSED`.
  */
 export async function copyJobs(core: LockerCore, request: CopyRequest): Promise<CopyResult> {
   const members = request.members.filter(({ storesJobs }) => storesJobs);
@@ -82,7 +85,10 @@ export async function copyJobs(core: LockerCore, request: CopyRequest): Promise<
   };
 }
 
-/** Starts with the jobs that some member lacks. Otherwise, short-lived processes would all copy the same few jobs. */
+/**
+ * Starts with the jobs that some member lacks. Otherwise, short-lived processes would all copy the same few
+ * jobs.
+ */
 function missingFirst(listings: readonly (readonly string[])[]): readonly string[] {
   const copies = new Map<string, number>();
   for (const name of listings.flat()) copies.set(name, (copies.get(name) ?? 0) + 1);

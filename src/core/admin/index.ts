@@ -1,7 +1,8 @@
 /**
  * The types of `locker.admin`, the methods for inspecting and repairing locks.
  *
- * `inspect`, `list` and `forceRelease` are stable. Before 1.0, any release may change the other methods and their reports.
+ * `inspect`, `list` and `forceRelease` are stable. Before 1.0, any release may change the other methods and
+ * their reports.
  *
  * @module
  */

@@ -1,6 +1,7 @@
 /**
- * Reports on every kind of lock that has a given name. Nothing stores which kinds are in use, and not every backend can list
- * its keys, so this reads every key that a semaphore or a read/write lock of that name could have.
+ * Reports on every kind of lock that has a given name. Nothing stores which kinds are in use, and not every
+ * backend can list its keys, so this reads every key that a semaphore or a read/write lock of that name could
+ * have.
  */
 import type { BackendError } from "../errors/errors.js";
 import type { LockerCore } from "../locker/core.js";
@@ -25,11 +26,17 @@ export interface HolderReport extends Pick<
    * - "unknown": it may have the lock, depending on the state of unreachable or quarantined backends.
    */
   readonly state: "held" | "partial" | "unknown";
-  /** The keys that it has locked, such as `encoder#permit-2`. Pass them to {@link Admin.forceRelease} to free them. */
+  /**
+   * The keys that it has locked, such as `encoder#permit-2`. Pass them to {@link Admin.forceRelease} to free
+   * them.
+   */
   readonly keys: readonly string[];
 }
 
-/** The locks of one name. The inherited fields describe the plain lock, which is also what a leader or a job holds. */
+/**
+ * The locks of one name. The inherited fields describe the plain lock, which is also what a leader or a job
+ * holds.
+ */
 export interface LockReport extends KeyReport {
   /** "held" if the plain lock, a permit, or a part of the read/write lock is held. */
   readonly state: KeyState;
@@ -114,7 +121,10 @@ function mayBeHolder(view: BackendView): boolean {
   return view.kind === "locked" && (view.role === "holder" || view.role === "possible-holder");
 }
 
-/** Each slot has its own owner, so only the label separates the slots of a crashed writer from those of the next one. */
+/**
+ * Each slot has its own owner, so only the label separates the slots of a crashed writer from those of the
+ * next one.
+ */
 function writersOf(slots: readonly HolderReport[]): readonly HolderReport[] {
   const labels = new Set(slots.map(({ label }) => label));
   return [...labels].map((label) => writerOf(slots.filter((slot) => slot.label === label)));

@@ -43,34 +43,43 @@ export type BackendView =
     }
   | {
       readonly backend: string;
-      /** The backend didn't respond, belongs to another deployment, or is the same server as another backend. */
+      /**
+       * The backend didn't respond, belongs to another deployment, or is the same server as another backend.
+       */
       readonly kind: "fault";
       readonly error: BackendError;
     };
 
-/** The state of a key on all backends. The backends are read concurrently, so this is not an atomic snapshot. */
+/**
+ * The state of a key on all backends. The backends are read concurrently, so this is not an atomic snapshot.
+ */
 export interface KeyReport {
   readonly key: string;
   readonly state: KeyState;
   /**
-   * A hash of the owner id of the holder or orphaned lock. The id itself stays secret, because anyone who knows it can
-   * release the lock.
+   * A hash of the owner id of the holder or orphaned lock. The id itself stays secret, because anyone who
+   * knows it can release the lock.
    */
   readonly ownerHash: string | undefined;
-  /** The label of the holder or orphaned lock: the host name and process id, unless the `label` option was set. */
+  /**
+   * The label of the holder or orphaned lock: the host name and process id, unless the `label` option was
+   * set.
+   */
   readonly label: string | undefined;
   /** Roughly when the holder acquired the lock, derived from its token. */
   readonly heldSince: Date | undefined;
   /** The holder's fencing token, if it can be determined from the backends' records. */
   readonly token: number | undefined;
   /**
-   * The time until the lock is no longer held on a quorum of backends. If the key has no holder, the time until its
-   * last remaining lock expires.
+   * The time until the lock is no longer held on a quorum of backends. If the key has no holder, the time
+   * until its last remaining lock expires.
    */
   readonly remainingMs: number | undefined;
   /** The highest counter of any member, or 0 if there is none. */
   readonly counter: number;
-  /** The number of lockers in the wait queue. Always 0 on backends without one, such as memcached and MySQL. */
+  /**
+   * The number of lockers in the wait queue. Always 0 on backends without one, such as memcached and MySQL.
+   */
   readonly waiters: number;
   /** When the first locker in the wait queue started waiting, according to that locker's clock. */
   readonly waitingSince: Date | undefined;
@@ -80,7 +89,9 @@ export interface KeyReport {
   readonly backends: readonly BackendView[];
 }
 
-/** Inspects several keys at once. Skips the backends in `silent`, and adds any that fail to respond. @internal */
+/**
+ * Inspects several keys at once. Skips the backends in `silent`, and adds any that fail to respond. @internal
+ */
 export async function inspectKeys(
   core: LockerCore,
   keys: readonly string[],

@@ -1,10 +1,16 @@
-/** Restores the job records on a member that has lost data. It works in the background, so no lock waits for it. */
+/**
+ * Restores the job records on a member that has lost data. It works in the background, so no lock waits for
+ * it.
+ */
 import type { Endpoint } from "../locker/endpoint/endpoint.js";
 import { orTimeout } from "../locker/time/interruption.js";
 import { copyJobs } from "./copy-jobs.js";
 import type { LockerCore } from "../locker/core.js";
 
-/** How long closing waits for the copy. A process that only runs one short command may be the only client there is. */
+/**
+ * How long closing waits for the copy. A process that only runs one short command may be the only client
+ * there is.
+ */
 const MAX_CLOSE_DELAY_MS = 1_000;
 
 const UNFINISHED =
@@ -53,7 +59,10 @@ export class JobRestorer {
     }
   }
 
-  /** A silent member holds up the copy for longer than a short command lives, so the others go ahead without it. */
+  /**
+   * A silent member holds up the copy for longer than a short command lives, so the others go ahead without
+   * it.
+   */
   async #copyAroundSilent(members: readonly Endpoint[], copied: Promise<true>): Promise<void> {
     const { system } = this.#core;
     const overdueInMs = (endpoint: Endpoint): number => endpoint.overdueInMs(system.now());
@@ -65,7 +74,8 @@ export class JobRestorer {
 
   async #copy(members: readonly Endpoint[]): Promise<true> {
     const onListed = (count: number): void => void (this.#jobCount = count);
-    // This only rejects if the locker closes or the package's files are gone. After a fault, other clients and the job's hosts repair the copy.
+    // This only rejects if the locker closes or the package's files are gone. After a fault, other clients
+    // and the job's hosts repair the copy.
     await copyJobs(this.#core, { members, onListed }).catch(() => undefined);
     return true;
   }

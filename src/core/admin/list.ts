@@ -1,8 +1,8 @@
 /**
  * Lists locked keys by merging the listings of all backends, and then inspecting each key on all of them.
  *
- * A held lock is on a quorum of q backends. So the result includes every held lock if `n - q + 1` backends that
- * have lost no data list all of their keys.
+ * A held lock is on a quorum of q backends. So the result includes every held lock if `n - q + 1` backends
+ * that have lost no data list all of their keys.
  */
 import type { LockerCore } from "../locker/core.js";
 import type { PeekReply } from "../store/backend.js";
@@ -44,7 +44,10 @@ export interface ListCoverage {
   readonly complete: boolean;
 }
 
-/** The keys that are locked on any backend, in no particular order and without duplicates. Can be iterated once. */
+/**
+ * The keys that are locked on any backend, in no particular order and without duplicates. Can be iterated
+ * once.
+ */
 export interface KeyListing extends AsyncIterable<KeyReport> {
   /** How complete the listing is so far. The value is final once the iteration has ended. */
   readonly coverage: ListCoverage;
@@ -77,7 +80,9 @@ export function listKeys(
   let truncated = false;
   let ended = false;
 
-  /** Each step takes a turn of its own, so neither a long listing nor a slow consumer holds up other reports. */
+  /**
+   * Each step takes a turn of its own, so neither a long listing nor a slow consumer holds up other reports.
+   */
   function inTurn<T>(step: () => Promise<T>): Promise<T> {
     return queue.report({ key: `${prefix}*`, signal }, silent, () => {
       noteSilent();

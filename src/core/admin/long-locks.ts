@@ -1,7 +1,8 @@
 /**
- * Finds the locks that a membership change may free. Suppose a lock is detached on A, and the members become A, B and C.
- * No holder puts it on B and C, which then form a quorum and grant the key again. An ordinary lock is safe, because
- * each step of a change waits for one quarantine, by when the lock has expired or been renewed on the new members.
+ * Finds the locks that a membership change may free. Suppose a lock is detached on A, and the members become
+ * A, B and C. No holder puts it on B and C, which then form a quorum and grant the key again. An ordinary
+ * lock is safe, because each step of a change waits for one quarantine, by when the lock has expired or been
+ * renewed on the new members.
  */
 import { InvalidOptionError } from "../errors/errors.js";
 import { formatValue } from "../errors/format.js";
@@ -9,7 +10,10 @@ import type { LockerCore } from "../locker/core.js";
 import { QuestionQueue } from "../locker/query/question-queue.js";
 import { listKeys } from "./list.js";
 
-/** A lock that would outlast a step of a membership change. The servers don't know whether it still has a holder. */
+/**
+ * A lock that would outlast a step of a membership change. The servers don't know whether it still has a
+ * holder.
+ */
 export interface LongLock {
   readonly key: string;
   /** The label of the locker that acquired it. */
@@ -22,7 +26,9 @@ export interface LongLock {
 export interface LongLocks {
   /** The last to expire comes first. */
   readonly locks: readonly LongLock[];
-  /** False if there may be more, because too many backends are down, have lost data or can't list their keys. */
+  /**
+   * False if there may be more, because too many backends are down, have lost data or can't list their keys.
+   */
   readonly complete: boolean;
 }
 

@@ -83,7 +83,10 @@ export async function raiseEverywhere(
   return { key, token, backends };
 }
 
-/** Enough for tens of millions of keys. A server that stops responding hits the store's own timeout much sooner. */
+/**
+ * Enough for tens of millions of keys. A server that stops responding hits the store's own timeout much
+ * sooner.
+ */
 const REWRITE_TIMEOUT_MS = 3_600_000;
 
 /** @internal */
@@ -97,7 +100,8 @@ export async function quarantineBackend(core: LockerCore, given: string): Promis
   }
 
   await awaitConnections(core, "all");
-  // The quarantine drops the backend's membership. We learn it from the other backends first, so we can restore it.
+  // The quarantine drops the backend's membership. We learn it from the other backends first, so we can
+  // restore it.
   await queryStatusOf(core, endpoints);
   const askedAt = system.now();
   const timeoutMs =
@@ -118,8 +122,8 @@ export async function quarantineBackend(core: LockerCore, given: string): Promis
 }
 
 /**
- * Sends a change to all backends of this deployment, and tolerates unreachable ones. Rejects with `CONFIG_MISMATCH`
- * if too few backends belong to the deployment, or with `SAME_BACKEND`.
+ * Sends a change to all backends of this deployment, and tolerates unreachable ones. Rejects with
+ * `CONFIG_MISMATCH` if too few backends belong to the deployment, or with `SAME_BACKEND`.
  */
 async function change<T>(
   core: LockerCore,

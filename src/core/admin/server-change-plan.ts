@@ -22,17 +22,18 @@ export interface ChangeServersOptions {
   /** The names of this locker's backends that should be removed from the membership. */
   readonly without?: readonly string[] | undefined;
   /**
-   * Confirms that any members that this locker isn't configured with, or can't reach, have been permanently stopped. If
-   * one of them comes back, it could grant a lock to a second holder. Default false.
+   * Confirms that any members that this locker isn't configured with, or can't reach, have been permanently
+   * stopped. If one of them comes back, it could grant a lock to a second holder. Default false.
    */
   readonly othersAreStopped?: boolean | undefined;
   /**
-   * Confirms that the change may free the locks in {@link ServerChangePlan.longLocks} before their TTL ends. Without it,
-   * `changeServers` rejects with `INVALID_OPTION` if there are any. Default false.
+   * Confirms that the change may free the locks in {@link ServerChangePlan.longLocks} before their TTL ends.
+   * Without it, `changeServers` rejects with `INVALID_OPTION` if there are any. Default false.
    */
   readonly mayFreeLongLocks?: boolean | undefined;
   /**
-   * Stops the change before its next step. The call then rejects with `ABORTED`, and a later call resumes the change.
+   * Stops the change before its next step. The call then rejects with `ABORTED`, and a later call resumes the
+   * change.
    */
   readonly signal?: AbortSignal | undefined;
   /** Called whenever the progress changes. */
@@ -41,7 +42,10 @@ export interface ChangeServersOptions {
 
 /** A list of voting members, and how many of them form a quorum. */
 export interface ServerList {
-  /** The backend names. A member that this locker isn't configured with appears as "unnamed" followed by its id. */
+  /**
+   * The backend names. A member that this locker isn't configured with appears as "unnamed" followed by its
+   * id.
+   */
   readonly servers: readonly string[];
   readonly quorum: number;
 }
@@ -59,7 +63,9 @@ export interface ChangeProgress extends ServerList {
    */
   readonly state: "current" | "waiting" | "missing" | "saving" | "unsaved" | "uncopied" | "unlisted";
   readonly waitMs?: number;
-  /** The error message for the server that is unreachable or can't write to disk, or why jobs can't be copied. */
+  /**
+   * The error message for the server that is unreachable or can't write to disk, or why jobs can't be copied.
+   */
   readonly problem?: string;
 }
 
@@ -77,7 +83,10 @@ export interface ServerChangeSteps {
   readonly unreachable: readonly string[];
   /** Current members that have lost their data. The change restores their membership. */
   readonly lostData: readonly string[];
-  /** Current members that have no vote for another reason, such as an outdated membership. The change repairs them. */
+  /**
+   * Current members that have no vote for another reason, such as an outdated membership. The change repairs
+   * them.
+   */
   readonly withoutVote: readonly string[];
   /** An earlier change was interrupted in the middle of a step. */
   readonly wasInterrupted: boolean;
@@ -126,7 +135,8 @@ export function targetMembership(core: LockerCore, options: ChangeServersOptions
   if (staying.length === 0)
     throw new InvalidOptionError("without", "a list that leaves at least one backend", String(without));
 
-  // Only a server that has never responded to this locker can count as stopped. Others may be slow or restarting.
+  // Only a server that has never responded to this locker can count as stopped. Others may be slow or
+  // restarting.
   const silent = endpoints.filter((endpoint) => !membership.view.hasAnswered(endpoint.index));
   const reached = new Set(endpoints.filter((endpoint) => !silent.includes(endpoint)).map(idOf));
   const leaving = silent.filter((endpoint) => !staying.includes(endpoint)).map(idOf);
@@ -173,7 +183,8 @@ async function askUntilAnswered(
     const askedAt = system.now();
     const answer = await query(core, endpoint, (session) => session.peek());
     if (answer.kind === "reply") {
-      // A peek doesn't start a server's bootstrap pause. The command's own lock starts it later, and waits for it.
+      // A peek doesn't start a server's bootstrap pause. The command's own lock starts it later, and waits
+      // for it.
       const times = { askedAt, receivedAt: system.now(), pauseEndsAt: NEVER };
       if (answer.reply.kind === "unused") membership.view.update(endpoint.index, undefined, times);
       else membership.recordReply(endpoint, askedAt, answer.reply);

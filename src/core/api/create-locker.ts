@@ -10,8 +10,8 @@ import type { Locker } from "./locker.js";
 import { QuorumLocker } from "./quorum-locker.js";
 
 /**
- * Creates a locker that acquires each lock on a quorum of independent backends. It connects in the background, so
- * connection errors surface with the first lock.
+ * Creates a locker that acquires each lock on a quorum of independent backends. It connects in the
+ * background, so connection errors surface with the first lock.
  *
  * @example
  * ```ts
@@ -35,8 +35,8 @@ export function createLocker(options: LockerOptions): Locker {
 }
 
 /**
- * A locker that calls `closeClients` at the end of `close()`. Rejects with `DEPLOYMENT_MISMATCH` if the servers store other
- * settings. If it rejects for any reason, it has called `closeClients`. @internal
+ * A locker that calls `closeClients` at the end of `close()`. Rejects with `DEPLOYMENT_MISMATCH` if the
+ * servers store other settings. If it rejects for any reason, it has called `closeClients`. @internal
  */
 export async function openLockerOwning(
   options: LockerOptions,

@@ -1,4 +1,7 @@
-/** Implements `locker.admin`: validates the arguments of each call, and hands it to the part that does the work. */
+/**
+ * Implements `locker.admin`: validates the arguments of each call, and hands it to the part that does the
+ * work.
+ */
 import type { Admin } from "../admin/admin.js";
 import { bootstrapAll, type BootstrapOptions, type BootstrapReport } from "../admin/bootstrap.js";
 import { CHANGE_KEY, changeServers } from "../admin/change-servers.js";
@@ -54,7 +57,10 @@ export class LockerAdmin implements Admin {
     this.#locker = locker;
   }
 
-  /** True while `changeServers` is taking its lock. The list of backends then differs from the membership on purpose. */
+  /**
+   * True while `changeServers` is taking its lock. The list of backends then differs from the membership on
+   * purpose.
+   */
   get isLockingForChange(): boolean {
     return this.#serverChanges > 0;
   }
@@ -103,9 +109,9 @@ export class LockerAdmin implements Admin {
     if (atRisk !== undefined) rejectLongLocks(atRisk);
     if (atRisk?.complete === false) options.onProgress?.({ state: "unlisted", servers: [], quorum: 0 });
 
-    // Commands exclude each other with an ordinary lock. That only avoids wasted work, because the servers also
-    // compare ballots. So losing the lock does no harm, and a membership that has permanently lost its quorum can
-    // be changed without it. So can one whose lock would need spares that are down or quarantined.
+    // Commands exclude each other with an ordinary lock. That only avoids wasted work, because the servers
+    // also compare ballots. So losing the lock does no harm, and a membership that has permanently lost its
+    // quorum can be changed without it. So can one whose lock would need spares that are down or quarantined.
     const { membership } = this.#core;
     const isLockable =
       membership.areEnough((each) =>

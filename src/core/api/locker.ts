@@ -19,32 +19,36 @@ export interface Locker extends Recipes, AsyncDisposable {
   /**
    * The operator's methods: inspect and repair locks, and change the servers.
    *
-   * `inspect`, `list` and `forceRelease` are stable. Before 1.0, any release may change the other methods and their reports.
+   * `inspect`, `list` and `forceRelease` are stable. Before 1.0, any release may change the other methods and
+   * their reports.
    */
   readonly admin: Admin;
   /**
-   * Acquires the lock, waiting for up to `waitMs`. The lease is renewed until you release it. If you pass `ttlMs`, the
-   * lock ends after that time instead. It doesn't exclude a semaphore or a read/write lock of the same name.
+   * Acquires the lock, waiting for up to `waitMs`. The lease is renewed until you release it. If you pass
+   * `ttlMs`, the lock ends after that time instead. It doesn't exclude a semaphore or a read/write lock of
+   * the same name.
    *
-   * Rejects with `LOCK_HELD`, `NO_QUORUM` or `QUARANTINED`, each of which lists every backend's vote. Also rejects with
-   * `ABORTED`, `CLOSED`, `DEPLOYMENT_MISMATCH`, `SAME_BACKEND`, `INVALID_KEY` or `INVALID_OPTION`.
+   * Rejects with `LOCK_HELD`, `NO_QUORUM` or `QUARANTINED`, each of which lists every backend's vote. Also
+   * rejects with `ABORTED`, `CLOSED`, `DEPLOYMENT_MISMATCH`, `SAME_BACKEND`, `INVALID_KEY` or
+   * `INVALID_OPTION`.
    */
   acquire(key: string, options?: AcquireOptions): Promise<Lease>;
   /**
-   * Acquires 0 to 1,000 keys, all or none, within one `waitMs`. Two such calls never deadlock. While it waits for one key, it
-   * leaves the others free, unless it keeps missing its turn. Rejects with the same
-   * errors as for a single key, and the error names the key that failed.
+   * Acquires 0 to 1,000 keys, all or none, within one `waitMs`. Two such calls never deadlock. While it waits
+   * for one key, it leaves the others free, unless it keeps missing its turn. Rejects with the same errors as
+   * for a single key, and the error names the key that failed.
    */
   acquire(keys: readonly string[], options?: AcquireOptions): Promise<MultiLease>;
   /** For a caller that has either one key or an array. */
   acquire(keys: string | readonly string[], options?: AcquireOptions): Promise<Lease | MultiLease>;
   /**
-   * Resolves to a lease, or to undefined if somebody else holds the lock or is acquiring it at the same moment. If the
-   * backends can't tell, as in an outage, it rejects as `acquire` does. To learn who holds the lock, call
-   * {@link Locker.getHolder}.
+   * Resolves to a lease, or to undefined if somebody else holds the lock or is acquiring it at the same
+   * moment. If the backends can't tell, as in an outage, it rejects as `acquire` does. To learn who holds the
+   * lock, call {@link Locker.getHolder}.
    *
-   * It usually takes one round trip. While the backends are silent, it rejects after five seconds, and at worst after ten.
-   * Connecting, and the first lock on new backends, can add to that. For a hard limit, pass a `signal`.
+   * It usually takes one round trip. While the backends are silent, it rejects after five seconds, and at
+   * worst after ten. Connecting, and the first lock on new backends, can add to that. For a hard limit, pass
+   * a `signal`.
    *
    * The lease is renewed until you release it, unless you pass `ttlMs`.
    *
@@ -60,8 +64,8 @@ export interface Locker extends Recipes, AsyncDisposable {
    */
   tryAcquire(key: string, options?: Omit<AcquireOptions, "waitMs">): Promise<Lease | undefined>;
   /**
-   * Tries to acquire all keys or none. If this call and a concurrent call each acquire some of the keys, this call
-   * waits a few round trips for the other to release its keys.
+   * Tries to acquire all keys or none. If this call and a concurrent call each acquire some of the keys, this
+   * call waits a few round trips for the other to release its keys.
    */
   tryAcquire(
     keys: readonly string[],
@@ -73,14 +77,14 @@ export interface Locker extends Recipes, AsyncDisposable {
     options?: Omit<AcquireOptions, "waitMs">,
   ): Promise<Lease | MultiLease | undefined>;
   /**
-   * Runs `callback` under the lock, renews the lease while it runs, and releases the lock afterwards. The promise never
-   * settles before the callback does. Rejects with the callback's own error, or as `acquire` does. If the lease was lost
-   * while the callback ran, it rejects with `LEASE_LOST`. **If `error.returned` is true, the callback's guarded writes have committed, so don't
-   * repeat them.** Its result is then in `error.result`. After `callbackTimeoutMs`, it rejects with
-   * `TIMEOUT`.
+   * Runs `callback` under the lock, renews the lease while it runs, and releases the lock afterwards. The
+   * promise never settles before the callback does. Rejects with the callback's own error, or as `acquire`
+   * does. If the lease was lost while the callback ran, it rejects with `LEASE_LOST`. **If `error.returned`
+   * is true, the callback's guarded writes have committed, so don't repeat them.** Its result is then in
+   * `error.result`. After `callbackTimeoutMs`, it rejects with `TIMEOUT`.
    *
-   * The lock ends when `callback` returns, so await all work inside it, including a transaction's commit. Pass `lease.signal` to
-   * that work: it aborts if the lock is lost or the callback throws.
+   * The lock ends when `callback` returns, so await all work inside it, including a transaction's commit.
+   * Pass `lease.signal` to that work: it aborts if the lock is lost or the callback throws.
    *
    * The lock doesn't exclude a semaphore or a read/write lock of the same name.
    */
@@ -104,8 +108,9 @@ export interface Locker extends Recipes, AsyncDisposable {
     callback: (lease: Lease | MultiLease) => T | Promise<T>,
   ): Promise<T>;
   /**
-   * Like `withLock`, but resolves to undefined without running `callback` if somebody else holds the lock. Otherwise it
-   * resolves to `{ result }`, so the value is truthy exactly if the callback ran. In an outage it rejects, as `tryAcquire` does.
+   * Like `withLock`, but resolves to undefined without running `callback` if somebody else holds the lock.
+   * Otherwise it resolves to `{ result }`, so the value is truthy exactly if the callback ran. In an outage
+   * it rejects, as `tryAcquire` does.
    *
    * @example
    * ```ts
@@ -147,8 +152,8 @@ export interface Locker extends Recipes, AsyncDisposable {
   ): Promise<{ readonly result: T } | undefined>;
   /**
    * Releases the lock for which {@link Lease.detach} returned `text`, from any process. Resolves as
-   * {@link Lease.release} does. A repeated call resolves to "not-owner", and never frees the next holder's lock. From
-   * the first call, "not-owner" means that the lock ended before the work did.
+   * {@link Lease.release} does. A repeated call resolves to "not-owner", and never frees the next holder's
+   * lock. From the first call, "not-owner" means that the lock ended before the work did.
    *
    * Rejects with `INVALID_OPTION` if the string is malformed, or with `CLOSED`.
    *
@@ -164,19 +169,21 @@ export interface Locker extends Recipes, AsyncDisposable {
    */
   releaseDetached(text: string): Promise<ReleaseOutcome>;
   /**
-   * Resolves to true if anybody holds the lock, including this process, a leader or a running job. **The answer is out of
-   * date at once,** so only use it for display. To do something only if the lock is free, call {@link Locker.tryWithLock}.
+   * Resolves to true if anybody holds the lock, including this process, a leader or a running job. **The
+   * answer is out of date at once,** so only use it for display. To do something only if the lock is free,
+   * call {@link Locker.tryWithLock}.
    *
-   * **It doesn't see a semaphore or a read/write lock of this name,** because their permits and slots are keys of their
-   * own. Ask {@link Admin.inspect} about those.
+   * **It doesn't see a semaphore or a read/write lock of this name,** because their permits and slots are
+   * keys of their own. Ask {@link Admin.inspect} about those.
    *
-   * It reads one key on each backend, and doesn't wait for a minority that is down. It writes nothing, except that ZooKeeper
-   * and memcached need a write to tell their time. It resolves to true if a valid lease's lock stays on the same quorum of
-   * backends throughout the call. While a backend is down, a lock that a failed attempt has left on another one may count as
-   * held. Any number of calls may be pending: they wait their turn, so that they don't crowd out locks.
+   * It reads one key on each backend, and doesn't wait for a minority that is down. It writes nothing, except
+   * that ZooKeeper and memcached need a write to tell their time. It resolves to true if a valid lease's lock
+   * stays on the same quorum of backends throughout the call. While a backend is down, a lock that a failed
+   * attempt has left on another one may count as held. Any number of calls may be pending: they wait their
+   * turn, so that they don't crowd out locks.
    *
-   * If the backends can't tell, it rejects with `NO_QUORUM` or `QUARANTINED`. Also rejects with `ABORTED`, `CLOSED`,
-   * `DEPLOYMENT_MISMATCH`, `SAME_BACKEND`, `INVALID_KEY` or `INVALID_OPTION`.
+   * If the backends can't tell, it rejects with `NO_QUORUM` or `QUARANTINED`. Also rejects with `ABORTED`,
+   * `CLOSED`, `DEPLOYMENT_MISMATCH`, `SAME_BACKEND`, `INVALID_KEY` or `INVALID_OPTION`.
    *
    * @example
    * ```ts
@@ -189,11 +196,13 @@ export interface Locker extends Recipes, AsyncDisposable {
    */
   isLocked(key: string, options?: AbortOptions): Promise<boolean>;
   /**
-   * Resolves to the lock's holder, or to undefined if the lock is free. **The answer is out of date at once,** so only use
-   * it for display. To do something only if the lock is free, call {@link Locker.tryWithLock}.
+   * Resolves to the lock's holder, or to undefined if the lock is free. **The answer is out of date at
+   * once,** so only use it for display. To do something only if the lock is free, call
+   * {@link Locker.tryWithLock}.
    *
-   * It reads and rejects as {@link Locker.isLocked} does, and doesn't see a semaphore or a read/write lock either. It also
-   * rejects with `NO_QUORUM` if only a backend that is down could tell which of two owners is the holder.
+   * It reads and rejects as {@link Locker.isLocked} does, and doesn't see a semaphore or a read/write lock
+   * either. It also rejects with `NO_QUORUM` if only a backend that is down could tell which of two owners is
+   * the holder.
    *
    * @example
    * ```ts
@@ -201,25 +210,25 @@ export interface Locker extends Recipes, AsyncDisposable {
    *
    * export async function banner(locker: Locker, id: number): Promise<string> {
    *   const holder = await locker.getHolder(`document:${id}`);
-   *   return holder ? `${holder.label} has been editing since ${holder.heldSince?.toLocaleTimeString()}` : "";
+   *   return holder ? `${holder.label} is editing since ${holder.heldSince?.toLocaleTimeString()}` : "";
    * }
    * ```
    */
   getHolder(key: string, options?: AbortOptions): Promise<LockHolder | undefined>;
   /**
-   * The locker's current view of its waiters, leases and backends. It sends no requests and never throws, so it is
-   * suitable for metrics. It is not a health check: a new locker knows nothing yet, and an idle one doesn't notice that a
-   * server has died. Use {@link Locker.checkReadiness} for that.
+   * The locker's current view of its waiters, leases and backends. It sends no requests and never throws, so
+   * it is suitable for metrics. It is not a health check: a new locker knows nothing yet, and an idle one
+   * doesn't notice that a server has died. Use {@link Locker.checkReadiness} for that.
    */
   status(): LockerStatus;
   /**
-   * Asks the servers whether a lock could be granted, by acquiring and releasing a key of this locker's own. That also
-   * updates {@link Locker.status}, but doesn't count as a lock in events or metrics. Calls share a test while it runs,
-   * and for a second from its start.
+   * Asks the servers whether a lock could be granted, by acquiring and releasing a key of this locker's own.
+   * That also updates {@link Locker.status}, but doesn't count as a lock in events or metrics. Calls share a
+   * test while it runs, and for a second from its start.
    *
-   * Resolves if a quorum grants that lock, or any other of this locker's, within `timeoutMs`. Otherwise it rejects as an
-   * acquire would, usually with `NO_QUORUM` or `QUARANTINED`.
-   * Rejects with `CLOSED` from the start of a drain, and with `INVALID_OPTION`.
+   * Resolves if a quorum grants that lock, or any other of this locker's, within `timeoutMs`. Otherwise it
+   * rejects as an acquire would, usually with `NO_QUORUM` or `QUARANTINED`. Rejects with `CLOSED` from the
+   * start of a drain, and with `INVALID_OPTION`.
    *
    * @example
    * ```ts
@@ -232,24 +241,27 @@ export interface Locker extends Recipes, AsyncDisposable {
    * ```
    */
   checkReadiness(options?: ReadinessOptions): Promise<void>;
-  /** Adds an event listener, and returns a function that removes it. Errors thrown by the listener are ignored. */
+  /**
+   * Adds an event listener, and returns a function that removes it. Errors thrown by the listener are
+   * ignored.
+   */
   on<Name extends LockerEventName>(name: Name, listener: (event: LockerEvents[Name]) => void): () => void;
   /**
-   * Closes the locker and the connections that its adapters opened. Pending calls reject with `CLOSED`, and leases
-   * are lost with the reason "closed". A script can exit without this call, except on MongoDB: only a pending call, a lease,
-   * a campaign or a schedule keeps the process alive.
+   * Closes the locker and the connections that its adapters opened. Pending calls reject with `CLOSED`, and
+   * leases are lost with the reason "closed". A script can exit without this call, except on MongoDB: only a
+   * pending call, a lease, a campaign or a schedule keeps the process alive.
    *
-   * The locks are not released, because code may still be running under them. They expire after their TTL instead, so
-   * release your leases first, or pass `drainMs`. Releases that are in flight get one second to reach every backend.
-   * Closing takes a few seconds at most, and is idempotent.
+   * The locks are not released, because code may still be running under them. They expire after their TTL
+   * instead, so release your leases first, or pass `drainMs`. Releases that are in flight get one second to
+   * reach every backend. Closing takes a few seconds at most, and is idempotent.
    *
-   * With `drainMs`, it first waits that long for its leases to be released. They are renewed in the meantime, and
-   * running callbacks can take further locks. Campaigns stop at once. Other acquires are rejected with
-   * `CLOSED` once the leases from before this call have ended, so stop taking new work first.
-   * A second call without `drainMs` cuts the wait short.
+   * With `drainMs`, it first waits that long for its leases to be released. They are renewed in the meantime,
+   * and running callbacks can take further locks. Campaigns stop at once. Other acquires are rejected with
+   * `CLOSED` once the leases from before this call have ended, so stop taking new work first. A second call
+   * without `drainMs` cuts the wait short.
    *
-   * In a signal handler, exit the process afterwards. Otherwise a callback that is stuck keeps running after its lock has
-   * expired.
+   * In a signal handler, exit the process afterwards. Otherwise a callback that is stuck keeps running after
+   * its lock has expired.
    *
    * Resolves to a report of the leases that were not released. Rejects with `INVALID_OPTION`. See
    * `docs/locking/shutting-down.md`.

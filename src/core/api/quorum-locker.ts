@@ -244,7 +244,10 @@ export class QuorumLocker implements Locker {
     return this.#runCall(first, options, take, begun);
   }
 
-  /** Runs one call, however many locks it takes. It reports the leases that the call ends up with, or a single failure. */
+  /**
+   * Runs one call, however many locks it takes. It reports the leases that the call ends up with, or a single
+   * failure.
+   */
   async #runCall<T extends HeldLease | readonly HeldLease[]>(
     name: string,
     options: ResolvedAcquire,
@@ -350,7 +353,8 @@ export class QuorumLocker implements Locker {
     this.#heartbeat.stop();
 
     this.#acquireContext.waitQueue.stop();
-    // An interrupted call releases its partial grants in the next turn of the event loop, and needs the endpoints.
+    // An interrupted call releases its partial grants in the next turn of the event loop, and needs the
+    // endpoints.
     if (isCallUnfinished) await sleep(this.#core.system, 0, NEVER);
     this.#acquireContext.attemptQueue.stop();
     await Promise.all(this.#core.endpoints.map((endpoint) => endpoint.close()));
@@ -374,7 +378,10 @@ export class QuorumLocker implements Locker {
   }
 }
 
-/** The delay of the quickest quorum, or without one, of the quickest backend. A minority that is idle or down says nothing about the others' backlog. */
+/**
+ * The delay of the quickest quorum, or without one, of the quickest backend. A minority that is idle or down
+ * says nothing about the others' backlog.
+ */
 function quorumDelayMs({ endpoints, membership }: LockerCore, kind: "delayMs" | "queueDelayMs"): number {
   const delaysMs = endpoints.map((each) => (each.isConnected && !each.isFailing ? each[kind] : Infinity));
   const isEnough = (ms: number): boolean =>

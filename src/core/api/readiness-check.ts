@@ -1,6 +1,7 @@
 /**
- * Finds out whether a lock could be granted, by taking one. Nothing less would do: a full or read-only server answers
- * reads, and new servers are only bootstrapped by an attempt, which a process that gets no traffic would never make.
+ * Finds out whether a lock could be granted, by taking one. Nothing less would do: a full or read-only server
+ * answers reads, and new servers are only bootstrapped by an attempt, which a process that gets no traffic
+ * would never make.
  */
 import { ClosedError, LockHeldError, NoQuorumError } from "../errors/errors.js";
 import type { LockerCore } from "../locker/core.js";
@@ -18,7 +19,10 @@ import { elapsedMs, type Instant } from "../protocol/time.js";
 const KEY_PREFIX = "quorum-lock:readiness:";
 /** However often it is asked, a locker starts at most one test in this time. */
 const SHARED_MS = 1_000;
-/** How long a caller waits for the backends outside the quorum, so that `status()` usually includes their votes. */
+/**
+ * How long a caller waits for the backends outside the quorum, so that `status()` usually includes their
+ * votes.
+ */
 const GRACE_MS = 250;
 const VOTE_POLL_MS = 10;
 /** How long after a refused write, or after the last test, a backend is tested again. */
@@ -33,7 +37,10 @@ interface Test {
 
 export class ReadinessCheck {
   readonly #context: AcquireContext;
-  /** Each locker has its own key, so replicas never contend. It is reused, because every key leaves a counter behind. */
+  /**
+   * Each locker has its own key, so replicas never contend. It is reused, because every key leaves a counter
+   * behind.
+   */
   #key = "";
   #latest: Test | undefined;
   #isTesting = false;
@@ -69,8 +76,8 @@ export class ReadinessCheck {
   }
 
   /**
-   * Only a write ends the outage that a refused write has begun, and a call whose key is held makes none. Without a test, a
-   * standby would report the backend as out for as long as the leader lives.
+   * Only a write ends the outage that a refused write has begun, and a call whose key is held makes none.
+   * Without a test, a standby would report the backend as out for as long as the leader lives.
    */
   retestRefusedWrites(): void {
     const { endpoints, system } = this.#context.core;
@@ -126,7 +133,10 @@ export class ReadinessCheck {
   }
 }
 
-/** A release cancels an acquire that hasn't written yet. Without the wait, the slowest backend would never be tested. */
+/**
+ * A release cancels an acquire that hasn't written yet. Without the wait, the slowest backend would never be
+ * tested.
+ */
 async function releaseAfterAllVotes(core: LockerCore, grant: WonAttempt): Promise<void> {
   const { system, endpoints, draining } = core;
   const limitMs = core.timeLimitMs(grant.ttlMs);

@@ -3,11 +3,15 @@ import type { LeaderFunction, LeaderOptions } from "../recipes/leader.js";
 import type { ReadWriteLock } from "../recipes/read-write.js";
 import type { Semaphore, SemaphoreOptions } from "../recipes/semaphore.js";
 
-/** Semaphores, leader election and read/write locks. `docs/locking/which-lock.md` compares their costs and guarantees. */
+/**
+ * Semaphores, leader election and read/write locks. `docs/locking/which-lock.md` compares their costs and
+ * guarantees.
+ */
 export interface Recipes {
   /**
-   * Creates a semaphore that admits at most `permits` holders across all hosts. Reuse the object, because it remembers
-   * which permit was free. Its locks have the keys `name#permit-1` and so on. Throws `INVALID_KEY` or `INVALID_OPTION`.
+   * Creates a semaphore that admits at most `permits` holders across all hosts. Reuse the object, because it
+   * remembers which permit was free. Its locks have the keys `name#permit-1` and so on. Throws `INVALID_KEY`
+   * or `INVALID_OPTION`.
    *
    * A semaphore, a plain lock and a read/write lock of the same name don't exclude each other.
    *
@@ -24,19 +28,21 @@ export interface Recipes {
    */
   semaphore(name: string, options: SemaphoreOptions): Semaphore;
   /**
-   * Waits until this process becomes the leader, however long that takes, and then runs `work`. The leader holds the
-   * lock on the key `name`. No other process becomes leader before `work` has settled or its lease has expired. If
-   * leadership is lost, the call waits for `work` to settle and then campaigns again.
+   * Waits until this process becomes the leader, however long that takes, and then runs `work`. The leader
+   * holds the lock on the key `name`. No other process becomes leader before `work` has settled or its lease
+   * has expired. If leadership is lost, the call waits for `work` to settle and then campaigns again.
    *
-   * Leadership ends when `work` returns, so it must run until `lease.signal` aborts. Returning earlier aborts that
-   * signal, and warns unless `work` has resigned with `lease.release()`.
+   * Leadership ends when `work` returns, so it must run until `lease.signal` aborts. Returning earlier aborts
+   * that signal, and warns unless `work` has resigned with `lease.release()`.
    *
-   * If `work` throws, the locker emits a `CALLBACK_FAILED` warning, steps down, and campaigns again after 1 to 2 seconds.
-   * The upper bound doubles with each further error, up to 30 seconds. To give up instead, abort the signal before you throw.
+   * If `work` throws, the locker emits a `CALLBACK_FAILED` warning, steps down, and campaigns again after 1
+   * to 2 seconds. The upper bound doubles with each further error, up to 30 seconds. To give up instead,
+   * abort the signal before you throw.
    *
-   * Resolves when `work` returns while this process is the leader, or when the signal aborts and `work` has stopped.
-   * Rejects with an error of `work` only if the leader throws it after the signal has aborted or a drain has begun.
-   * Also rejects with `CLOSED`, `DEPLOYMENT_MISMATCH`, `SAME_BACKEND`, `INVALID_KEY` or `INVALID_OPTION`.
+   * Resolves when `work` returns while this process is the leader, or when the signal aborts and `work` has
+   * stopped. Rejects with an error of `work` only if the leader throws it after the signal has aborted or a
+   * drain has begun. Also rejects with `CLOSED`, `DEPLOYMENT_MISMATCH`, `SAME_BACKEND`, `INVALID_KEY` or
+   * `INVALID_OPTION`.
    *
    * @example
    * ```ts
@@ -61,9 +67,9 @@ export interface Recipes {
   /** The same without a signal. It campaigns until `work` returns, or the locker closes. */
   runAsLeader(name: string, work: LeaderFunction): Promise<void>;
   /**
-   * Creates a lock that admits many readers or one writer across all hosts. Its locks have the keys `name#slot-1` to
-   * `name#slot-16`. A writer must acquire all of them, so this lock is best for data that is read far more often than
-   * it is written. Throws `INVALID_KEY`.
+   * Creates a lock that admits many readers or one writer across all hosts. Its locks have the keys
+   * `name#slot-1` to `name#slot-16`. A writer must acquire all of them, so this lock is best for data that is
+   * read far more often than it is written. Throws `INVALID_KEY`.
    *
    * A read/write lock, a plain lock and a semaphore of the same name don't exclude each other.
    *

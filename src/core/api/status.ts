@@ -9,8 +9,8 @@ export interface LockerStatus {
   /** The number of leases held. */
   readonly leases: number;
   /**
-   * In the order of the locker's backends. A lock needs `servers.quorum` of them to be "voting", and more than half to be
-   * "voting" or "spare".
+   * In the order of the locker's backends. A lock needs `servers.quorum` of them to be "voting", and more
+   * than half to be "voting" or "spare".
    */
   readonly backends: readonly BackendStatus[];
 }

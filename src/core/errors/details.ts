@@ -13,9 +13,10 @@ export interface BackendFault {
 export interface VoteReport {
   readonly backend: string;
   /**
-   * "confirmed": the backend carried out an operator's request, such as a forced release. "not-asked": the attempt
-   * did not need this backend (see the option `fanOut`). "not-awaited": its reply was not overdue, but the others had
-   * already decided the attempt. "free": it told `isLocked` or `getHolder` that it has no lock.
+   * "confirmed": the backend carried out an operator's request, such as a forced release. "not-asked": the
+   * attempt did not need this backend (see the option `fanOut`). "not-awaited": its reply was not overdue,
+   * but the others had already decided the attempt. "free": it told `isLocked` or `getHolder` that it has no
+   * lock.
    */
   readonly vote:
     | "granted"
@@ -28,7 +29,10 @@ export interface VoteReport {
     | "no-answer"
     | "not-awaited"
     | "not-asked";
-  /** Milliseconds from the attempt's first request to this backend's response, or until the attempt stopped waiting. */
+  /**
+   * Milliseconds from the attempt's first request to this backend's response, or until the attempt stopped
+   * waiting.
+   */
   readonly elapsedMs: number;
   /** Milliseconds until the other owner's lock expires or the quarantine ends, if the backend reported it. */
   readonly remainingMs?: number;
@@ -47,9 +51,15 @@ export type BackendErrorCode =
   | "BACKEND_NOT_CONNECTED"
   /** The connection broke before the response. The request may or may not have been executed. */
   | "BACKEND_DISCONNECTED"
-  /** The circuit breaker is open: too many requests are unanswered, so no more are sent until the backend responds. */
+  /**
+   * The circuit breaker is open: too many requests are unanswered, so no more are sent until the backend
+   * responds.
+   */
   | "BACKEND_UNRESPONSIVE"
-  /** The request was dropped in this process, because its caller had stopped waiting or the process is overloaded. It says nothing about the backend. */
+  /**
+   * The request was dropped in this process, because its caller had stopped waiting or the process is
+   * overloaded. It says nothing about the backend.
+   */
   | "BACKEND_NOT_SENT"
   /** The credentials are missing or wrong. */
   | "BACKEND_AUTH"
@@ -63,7 +73,10 @@ export type BackendErrorCode =
   | "BACKEND_OUT_OF_MEMORY"
   /** Unrelated data is stored under one of the lock's keys, or its counter has reached the limit. */
   | "BACKEND_WRONG_TYPE"
-  /** The metadata record was written by clients with different settings. Only this backend is kept from voting. */
+  /**
+   * The metadata record was written by clients with different settings. Only this backend is kept from
+   * voting.
+   */
   | "BACKEND_METADATA_MISMATCH"
   /** The backend lacks the current membership: it is new, was removed, or lost its data. */
   | "BACKEND_NOT_A_MEMBER"
@@ -100,7 +113,10 @@ export interface AcquireFailureData {
   readonly retryAfterMs: number | undefined;
 }
 
-/** Empty servers that serve their quarantine before a deployment's first lock, because one may have just restarted. */
+/**
+ * Empty servers that serve their quarantine before a deployment's first lock, because one may have just
+ * restarted.
+ */
 export interface StartupWait {
   readonly backends: readonly string[];
   /** Milliseconds until a quorum votes. */
@@ -111,7 +127,10 @@ export interface StartupWait {
 export interface Holder {
   /** The holder's `label` option. By default, its host name and process id. */
   readonly label: string;
-  /** Roughly when it acquired the lock, subject to clock skew. Undefined if that cannot be derived from the token. */
+  /**
+   * Roughly when it acquired the lock, subject to clock skew. Undefined if that cannot be derived from the
+   * token.
+   */
   readonly heldSince: Date | undefined;
 }
 

@@ -145,8 +145,8 @@ export abstract class QuorumLockError extends Error {
   }
 
   /**
-   * Makes `instanceof` compare error codes, since a process may load several copies of this package, each with its own
-   * classes. In TypeScript 5.3 and later, `error instanceof QuorumLockError` narrows the type to
+   * Makes `instanceof` compare error codes, since a process may load several copies of this package, each
+   * with its own classes. In TypeScript 5.3 and later, `error instanceof QuorumLockError` narrows the type to
    * {@link AnyQuorumLockError}, which you can narrow further by `code`.
    */
   static override [Symbol.hasInstance]<Class extends { readonly prototype: unknown }>(
@@ -171,7 +171,10 @@ export abstract class QuorumLockError extends Error {
   }
 }
 
-/** An option's name, or the name along with the function that takes it, such as `{ call: "redis", name: "prefix" }`. */
+/**
+ * An option's name, or the name along with the function that takes it, such as
+ * `{ call: "redis", name: "prefix" }`.
+ */
 export type OptionName = string | { readonly call: string; readonly name: string };
 
 /** `INVALID_OPTION`: an option has a value that is not allowed. */
@@ -229,7 +232,10 @@ export class InvalidConfigError extends QuorumLockError {
   }
 }
 
-/** `MISSING_PACKAGE`: an optional package is not installed, is too old, does not load or lacks a private member that we need. */
+/**
+ * `MISSING_PACKAGE`: an optional package is not installed, is too old, does not load or lacks a private
+ * member that we need.
+ */
 export class MissingPackageError extends QuorumLockError {
   override readonly name: string = "MissingPackageError";
   readonly code = "MISSING_PACKAGE";
@@ -263,8 +269,8 @@ export class SameBackendError extends QuorumLockError {
 }
 
 /**
- * `DEPLOYMENT_MISMATCH`: too few backends can vote, because some were set up by clients with a different membership or
- * different settings, such as `maxValidityMs`.
+ * `DEPLOYMENT_MISMATCH`: too few backends can vote, because some were set up by clients with a different
+ * membership or different settings, such as `maxValidityMs`.
  */
 export class DeploymentMismatchError extends QuorumLockError {
   override readonly name: string = "DeploymentMismatchError";
@@ -288,7 +294,10 @@ export const LASTING_FAULTS: ReadonlySet<BackendErrorCode> = new Set<BackendErro
   "BACKEND_METADATA_MISMATCH",
 ]);
 
-/** True if a fault probably needs an operator. It is reported even if the backend was already failing for another reason. */
+/**
+ * True if a fault probably needs an operator. It is reported even if the backend was already failing for
+ * another reason.
+ */
 export function needsOperator(code: BackendErrorCode): boolean {
   return LASTING_FAULTS.has(code) || code === "BACKEND_READONLY" || code === "BACKEND_OUT_OF_MEMORY";
 }
@@ -340,12 +349,14 @@ export class BackendError extends QuorumLockError {
     this.detail = detail;
     this.remedy = remedy;
     this.statement = statement;
-    // A backend's last fault is kept for later messages. Its stack frames would keep the call that met it alive, with that
-    // caller's async context. They say nothing about the server, and a `cause` has its own.
+    // A backend's last fault is kept for later messages. Its stack frames would keep the call that met it
+    // alive, with that caller's async context. They say nothing about the server, and a `cause` has its own.
     this.stack = `${this.name}: ${this.message}`;
   }
 
-  /** "none": the request was definitely not executed. "unknown": it may have been executed, or may still be. */
+  /**
+   * "none": the request was definitely not executed. "unknown": it may have been executed, or may still be.
+   */
   get effect(): "none" | "unknown" {
     return WITHOUT_EFFECT.has(this.code) ? "none" : "unknown";
   }
@@ -368,7 +379,8 @@ abstract class AcquireFailureError extends QuorumLockError implements AcquireFai
     const data = { ...given, key, votes, attempts, waitedMs, retryAfterMs };
     super(messageOf(data));
     this.key = data.key;
-    // Node prints the enumerable fields of an uncaught error. The votes would push its message off the screen.
+    // Node prints the enumerable fields of an uncaught error. The votes would push its message off the
+    // screen.
     Object.defineProperty(this, "votes", { value: data.votes, configurable: true, writable: true });
     this.attempts = data.attempts;
     this.waitedMs = data.waitedMs;
@@ -444,8 +456,8 @@ export class ClosedError extends QuorumLockError {
 }
 
 /**
- * `SHUTDOWN`: a job with retries was asked to stop, so that another host can resume its run. This is the reason of the job's
- * signal. The lease stays valid until the job returns or the drain ends.
+ * `SHUTDOWN`: a job with retries was asked to stop, so that another host can resume its run. This is the
+ * reason of the job's signal. The lease stays valid until the job returns or the drain ends.
  */
 export class ShutdownError extends QuorumLockError {
   override readonly name: string = "ShutdownError";
@@ -483,7 +495,10 @@ export class LeaseLostError extends QuorumLockError {
   readonly key: string;
   readonly token: number;
   readonly reason: LossReason | "released" | "too-short";
-  /** True if the callback returned after the lock was lost. It may have done all of its work, or have stopped halfway. */
+  /**
+   * True if the callback returned after the lock was lost. It may have done all of its work, or have stopped
+   * halfway.
+   */
   readonly returned: boolean;
   /** The callback's return value, if it returned. Loggers don't see it, because it may be secret. */
   declare readonly result: unknown;
@@ -516,13 +531,20 @@ export class LeaseLostError extends QuorumLockError {
   }
 }
 
-/** `TIMEOUT`: a callback took longer than its `callbackTimeoutMs`, or a job than its `timeoutMs`. If the callback then threw, that error is the `cause`, unless it reports work that may have been completed, and so is thrown itself. */
+/**
+ * `TIMEOUT`: a callback took longer than its `callbackTimeoutMs`, or a job than its `timeoutMs`. If the
+ * callback then threw, that error is the `cause`, unless it reports work that may have been completed, and so
+ * is thrown itself.
+ */
 export class TimeoutError extends QuorumLockError {
   override readonly name: string = "TimeoutError";
   readonly code = "TIMEOUT";
   readonly key: string;
   readonly timeoutMs: number;
-  /** True if the callback returned after the timeout. It may have done all of its work, or have stopped halfway. */
+  /**
+   * True if the callback returned after the timeout. It may have done all of its work, or have stopped
+   * halfway.
+   */
   readonly returned: boolean;
   /** The callback's return value, if it returned. Loggers don't see it, because it may be secret. */
   declare readonly result: unknown;
@@ -584,7 +606,9 @@ export class StaleTokenError extends QuorumLockError {
   }
 }
 
-/** `NO_TRANSACTION`: a guard or a statement would have run outside the transaction that protects the write. */
+/**
+ * `NO_TRANSACTION`: a guard or a statement would have run outside the transaction that protects the write.
+ */
 export class NoTransactionError extends QuorumLockError {
   override readonly name: string = "NoTransactionError";
   readonly code = "NO_TRANSACTION";
@@ -601,8 +625,8 @@ export class NoTransactionError extends QuorumLockError {
 }
 
 /**
- * `MARK_TABLE_MISSING`: a guard's high-water mark table does not exist. Use `existingTable` if there is one, and otherwise
- * run the SQL in `statement`.
+ * `MARK_TABLE_MISSING`: a guard's high-water mark table does not exist. Use `existingTable` if there is one,
+ * and otherwise run the SQL in `statement`.
  */
 export class MarkTableMissingError extends QuorumLockError {
   override readonly name: string = "MarkTableMissingError";
@@ -610,7 +634,10 @@ export class MarkTableMissingError extends QuorumLockError {
   readonly table: string;
   /** A table of the same name in another database or schema, in the form of the guard's `table` option. */
   readonly existingTable: string | undefined;
-  /** Creates the table. Undefined if there is an `existingTable`, because separate marks would let stale writes through. */
+  /**
+   * Creates the table. Undefined if there is an `existingTable`, because separate marks would let stale
+   * writes through.
+   */
   readonly statement: string | undefined;
 
   constructor(
@@ -645,7 +672,10 @@ export class MarkCorruptError extends QuorumLockError {
   }
 }
 
-/** `DOCUMENT_MISSING`: the MongoDB document that a guard read is gone, or has lost its token. Nothing was written. */
+/**
+ * `DOCUMENT_MISSING`: the MongoDB document that a guard read is gone, or has lost its token. Nothing was
+ * written.
+ */
 export class DocumentMissingError extends QuorumLockError {
   override readonly name: string = "DocumentMissingError";
   readonly code = "DOCUMENT_MISSING";
@@ -660,7 +690,9 @@ export class DocumentMissingError extends QuorumLockError {
   }
 }
 
-/** `GUARD_BLOCKED`: another transaction, possibly on a suspended host, kept the key's high-water mark locked. */
+/**
+ * `GUARD_BLOCKED`: another transaction, possibly on a suspended host, kept the key's high-water mark locked.
+ */
 export class GuardBlockedError extends QuorumLockError {
   override readonly name: string = "GuardBlockedError";
   readonly code = "GUARD_BLOCKED";
@@ -679,7 +711,10 @@ interface RollbackReason {
   readonly todo?: string;
 }
 
-/** `ROLLED_BACK`: a guarded write or transaction wasn't applied, because its connection failed, the database aborted it, or its lease told it to stop. */
+/**
+ * `ROLLED_BACK`: a guarded write or transaction wasn't applied, because its connection failed, the database
+ * aborted it, or its lease told it to stop.
+ */
 export class RolledBackError extends QuorumLockError {
   override readonly name: string = "RolledBackError";
   readonly code = "ROLLED_BACK";
@@ -697,7 +732,10 @@ export class RolledBackError extends QuorumLockError {
   }
 }
 
-/** `OUTCOME_UNKNOWN`: a guarded write may have been applied, or may still be until a newer holder has committed one. It isn't applied twice. */
+/**
+ * `OUTCOME_UNKNOWN`: a guarded write may have been applied, or may still be until a newer holder has
+ * committed one. It isn't applied twice.
+ */
 export class OutcomeUnknownError extends QuorumLockError {
   override readonly name: string = "OutcomeUnknownError";
   readonly code = "OUTCOME_UNKNOWN";
@@ -714,8 +752,9 @@ export class OutcomeUnknownError extends QuorumLockError {
 }
 
 /**
- * True if `error` only says that work has stopped for a signal's `reason`. Node's own APIs wrap that reason in an AbortError, and a guard in
- * a RolledBackError. An unknown outcome may wrap it too, but then half of the work may have committed, which must be reported.
+ * True if `error` only says that work has stopped for a signal's `reason`. Node's own APIs wrap that reason
+ * in an AbortError, and a guard in a RolledBackError. An unknown outcome may wrap it too, but then half of
+ * the work may have committed, which must be reported.
  *
  * @internal
  */
@@ -725,7 +764,8 @@ export function isCleanStop(error: unknown, reason: unknown): boolean {
 }
 
 /**
- * True if `error`, or one that it wraps, says that some work may have been completed: an unknown outcome, or a callback that has returned.
+ * True if `error`, or one that it wraps, says that some work may have been completed: an unknown outcome, or
+ * a callback that has returned.
  *
  * @internal
  */
@@ -770,7 +810,10 @@ function classOf(code: string): object | undefined {
   return code.startsWith("BACKEND_") ? BackendError : CLASSES[code as keyof typeof CLASSES];
 }
 
-/** A callback may return an access token. pino prints an error's enumerable fields, and `%o` the others too, but neither calls a hidden getter. */
+/**
+ * A callback may return an access token. pino prints an error's enumerable fields, and `%o` the others too,
+ * but neither calls a hidden getter.
+ */
 function attachResult(error: Error, result: unknown): void {
   Object.defineProperty(error, "result", { get: () => result, configurable: true });
 }

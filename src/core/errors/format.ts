@@ -17,7 +17,9 @@ export function formatValue(value: unknown): string {
   return typeof value === "bigint" ? `${value}n` : String(value);
 }
 
-/** A duration for a message, rounded to three significant digits below a minute: "250ms", "7.42s", "1m30s". */
+/**
+ * A duration for a message, rounded to three significant digits below a minute: "250ms", "7.42s", "1m30s".
+ */
 export function formatMs(ms: number): string {
   if (ms < 1000) return `${Math.round(ms)}ms`;
   if (ms < 60_000) return `${Number((ms / 1000).toPrecision(3))}s`;
@@ -70,7 +72,9 @@ export function causeChainOf(error: unknown): readonly unknown[] {
   return chain;
 }
 
-/** The messages of a user's error and its causes, without credentials: "fetch failed: connect ECONNREFUSED". */
+/**
+ * The messages of a user's error and its causes, without credentials: "fetch failed: connect ECONNREFUSED".
+ */
 export function describeError(error: unknown): string {
   return textWithoutPasswords(chainText(error, MAX_NESTING).slice(0, MAX_MESSAGE_LENGTH));
 }
@@ -83,7 +87,10 @@ function chainText(error: unknown, nesting: number): string {
     .reduce((described, message) => (described.includes(message) ? described : `${described}: ${message}`));
 }
 
-/** Such as "5 charges failed: 503; card declined; ECONNRESET; and 1 more". Undefined for any other kind of error. */
+/**
+ * Such as "5 charges failed: 503; card declined; ECONNRESET; and 1 more". Undefined for any other kind of
+ * error.
+ */
 function aggregateText(error: unknown, chain: readonly unknown[], nesting: number): string | undefined {
   try {
     if (!(error instanceof AggregateError)) return undefined;
@@ -110,7 +117,8 @@ export function describeStack(error: unknown): string | undefined {
         const message = messageOf(each);
         const stack = each instanceof Error ? String(each.stack) : message;
         const shown = aggregateText(each, chain, MAX_NESTING) ?? withoutQuotedInputs(message, chain);
-        // An AggregateError has its details outside of its stack, and Knex rewrites a message after the stack was captured.
+        // An AggregateError has its details outside of its stack, and Knex rewrites a message after the stack
+        // was captured.
         const text = stack.includes(message)
           ? stack.replace(message, () => shown)
           : `${shown}\n${withoutQuotedInputs(stack, chain)}`;

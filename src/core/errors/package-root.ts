@@ -1,6 +1,9 @@
 /** Finds this package's folder on disk, also from inside a bundle. */
 
-/** Returns the folder with our package.json. Throws Node's error if the package isn't deployed beside the running code. */
+/**
+ * Returns the folder with our package.json. Throws Node's error if the package isn't deployed beside the
+ * running code.
+ */
 export function packageRoot(): string {
   const { createRequire } = process.getBuiltinModule("node:module");
   const { dirname } = process.getBuiltinModule("node:path");
@@ -19,9 +22,10 @@ export function packageRoot(): string {
 /**
  * The file that this code was loaded from, according to the stack. Nothing else names a bundle reliably:
  *
- * - webpack and Rspack replace `import.meta.url` with a path on the build machine, and esbuild leaves it undefined in CommonJS.
- * - `process.argv[1]` may be a launcher, as on AWS Lambda. It may also lead through a symbolic link such as `current`,
- *   which a deployment has since pointed at another version of this package.
+ * - webpack and Rspack replace `import.meta.url` with a path on the build machine, and esbuild leaves it
+ *   undefined in CommonJS.
+ * - `process.argv[1]` may be a launcher, as on AWS Lambda. It may also lead through a symbolic link such as
+ *   `current`, which a deployment has since pointed at another version of this package.
  */
 function runningFile(): string {
   const { prepareStackTrace, stackTraceLimit } = Error;

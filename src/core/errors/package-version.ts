@@ -1,13 +1,14 @@
 /**
- * Checks the version of an optional package when it is loaded. The peer ranges in package.json are all "*", because npm
- * would otherwise refuse to install quorum-lock beside an older version, even if the application never makes us load it.
+ * Checks the version of an optional package when it is loaded. The peer ranges in package.json are all "*",
+ * because npm would otherwise refuse to install quorum-lock beside an older version, even if the application
+ * never makes us load it.
  */
 import { MissingPackageError } from "./errors.js";
 import { packageRoot } from "./package-root.js";
 
 /**
- * Older versions lack something that we use, or have never been tried. The package redis isn't listed, because its client
- * always comes from the application, and `redis()` rejects the old ones.
+ * Older versions lack something that we use, or have never been tried. The package redis isn't listed,
+ * because its client always comes from the application, and `redis()` rejects the old ones.
  */
 export const OLDEST_VERSIONS = {
   "@nestjs/common": "11.0.0",
@@ -26,7 +27,10 @@ export const OLDEST_VERSIONS = {
 
 export type PeerName = keyof typeof OLDEST_VERSIONS;
 
-/** Throws `MISSING_PACKAGE` if the installed version is too old. `what` starts the message, as in "this backend needs". */
+/**
+ * Throws `MISSING_PACKAGE` if the installed version is too old. `what` starts the message, as in "this
+ * backend needs".
+ */
 export function rejectOldPackage(name: PeerName, what: string): void {
   const found = installedVersion(name);
   if (found === undefined) return;
@@ -35,7 +39,9 @@ export function rejectOldPackage(name: PeerName, what: string): void {
     throw new MissingPackageError([name], what, { versions: { found, needed: OLDEST_VERSIONS[name] } });
 }
 
-/** Undefined if the package is missing, is bundled with the application, or is an alias for another package. */
+/**
+ * Undefined if the package is missing, is bundled with the application, or is an alias for another package.
+ */
 function installedVersion(name: PeerName): string | undefined {
   try {
     const { existsSync, readFileSync } = process.getBuiltinModule("node:fs");
@@ -43,7 +49,8 @@ function installedVersion(name: PeerName): string | undefined {
     const { dirname, join } = process.getBuiltinModule("node:path");
     const entry = createRequire(join(packageRoot(), "package.json")).resolve(name);
 
-    // Many packages don't export their package.json, and some have further ones without a name in their subfolders.
+    // Many packages don't export their package.json, and some have further ones without a name in their
+    // subfolders.
     for (let folder = dirname(entry); folder !== dirname(folder); folder = dirname(folder)) {
       const file = join(folder, "package.json");
       if (!existsSync(file)) continue;

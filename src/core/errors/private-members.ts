@@ -1,7 +1,7 @@
 /**
- * Checks the private or undocumented members of a driver before we depend on them. Any release may change them, so we check
- * their types and not the version: a newer driver that still has them keeps working. `docs/internals/connections.md` lists
- * them all, including those that we can do without.
+ * Checks the private or undocumented members of a driver before we depend on them. Any release may change
+ * them, so we check their types and not the version: a newer driver that still has them keeps working.
+ * `docs/internals/connections.md` lists them all, including those that we can do without.
  */
 import { MissingPackageError } from "./errors.js";
 

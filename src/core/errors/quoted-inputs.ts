@@ -1,6 +1,7 @@
 /**
- * Removes the command lines, statements and values that libraries quote in their errors, and keeps the reason. Any argument
- * or parameter may be a secret, and nothing in `mysqldump -pS3CRET` or `params: S3CRET` says so.
+ * Removes the command lines, statements and values that libraries quote in their errors, and keeps the
+ * reason. Any argument or parameter may be a secret, and nothing in `mysqldump -pS3CRET` or `params: S3CRET`
+ * says so.
  *
  * These rules read messages rather than fields, because applications wrap errors in their own text.
  */
@@ -9,7 +10,10 @@
 const FAILED_COMMAND =
   /\b(Command (?:failed|timed out|was killed|was canceled)[^:\n]{0,80}: )((?:.*\\\n)*.*)/g;
 const LEADING_VARIABLES = /^\s*(?:\w+=(?:'[^']*'|"[^"]*"|\\.|[^\s'"\\(`])*\s+)*/;
-/** The arguments that are also hidden where the command's output repeats them. Others may be part of the reason. */
+/**
+ * The arguments that are also hidden where the command's output repeats them. Others may be part of the
+ * reason.
+ */
 const SECRET_ARGUMENT =
   /(?:\s-p(?!\s*\/)\s?|\s-a\s?(?![\s./])|\s(?:-u|--user)\s+[^\s:]+:|(?:pass|pwd|secret|token|key|auth)[\w-]{0,20}[=\s])['"]?([^\s'"]+)/gi;
 
@@ -69,13 +73,17 @@ const MIN_SECRET_LENGTH = 6;
 const MAX_AGGREGATED = 20;
 const MAX_PARAMETERS = 1_000;
 /**
- * Several patterns take quadratic time, and a command may print megabytes. Blocking the event loop for that long would
- * cost this process its other locks. The end is kept too, because some libraries put the reason there.
+ * Several patterns take quadratic time, and a command may print megabytes. Blocking the event loop for that
+ * long would cost this process its other locks. The end is kept too, because some libraries put the reason
+ * there.
  */
 const HEAD_LENGTH = 6_000;
 const TAIL_LENGTH = 2_000;
 
-/** `message` belongs to one of the errors in `chain`. A cause may repeat the parameters of the error that wraps it. */
+/**
+ * `message` belongs to one of the errors in `chain`. A cause may repeat the parameters of the error that
+ * wraps it.
+ */
 export function withoutQuotedInputs(message: string, chain: readonly unknown[]): string {
   const errors = chain.flatMap((error) => [error, ...listOf(error, "errors", MAX_AGGREGATED)]);
   const secrets = errors.flatMap(parametersOf);
@@ -99,8 +107,8 @@ export function withoutQuotedInputs(message: string, chain: readonly unknown[]):
 }
 
 /**
- * Only the fields of a child process's error show where a script of several lines ends, and its output begins. Adds the exit
- * code, which is the only reason if the command has printed nothing.
+ * Only the fields of a child process's error show where a script of several lines ends, and its output
+ * begins. Adds the exit code, which is the only reason if the command has printed nothing.
  */
 function withCommandOnOneLine(text: string, error: unknown): string {
   const [message, cmd, stderr, status, code, signal] = [

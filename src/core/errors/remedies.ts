@@ -1,4 +1,7 @@
-/** What to do about a backend fault. An adapter passes its own advice; this file has the advice that all share. */
+/**
+ * What to do about a backend fault. An adapter passes its own advice; this file has the advice that all
+ * share.
+ */
 import type { BackendFault } from "./details.js";
 
 /** The guides that come with the package, as seen from the user's project. */
@@ -19,7 +22,8 @@ export const FOLLOW_PRIMARY =
 
 /**
  * For a client that misses members and finds its own backends empty. It must come before any advice to run
- * `change-servers`, which would move the membership to this client's namespace and lock out all other clients.
+ * `change-servers`, which would move the membership to this client's namespace and lock out all other
+ * clients.
  */
 export const COMPARE_NAMESPACES =
   "compare this client's prefix, keyPrefix, table, collection and database with those of the other clients";
@@ -42,8 +46,8 @@ export const LOWER_RETENTION =
   "each released lock leaves a counter for tokenRetention (one hour by default), so lower that if you lock many different keys";
 
 /**
- * For faults without more specific advice. A message only gives it once for all backends, so the wording must suit
- * one backend as well as several.
+ * For faults without more specific advice. A message only gives it once for all backends, so the wording must
+ * suit one backend as well as several.
  */
 export const GENERAL_REMEDIES: Readonly<Record<string, string | undefined>> = {
   BACKEND_NOT_CONNECTED: UNREACHABLE,
@@ -71,7 +75,10 @@ const MOVE_LOCKS =
   "move the locks to another server that isn't a cache (one more to run) or to your SQL database (slower locks)";
 const DISABLE_EVICTIONS = `set maxmemory-policy to noeviction, or -M on memcached (${FULL_REJECTS_WRITES})`;
 
-/** For a server that evicts keys. That is usually the application's cache, so turning eviction off comes second. */
+/**
+ * For a server that evicts keys. That is usually the application's cache, so turning eviction off comes
+ * second.
+ */
 export const STOP_EVICTIONS: string = `in order of preference: (1) ${MOVE_LOCKS}; (2) ${DISABLE_EVICTIONS}`;
 /** The short form of {@link STOP_EVICTIONS}, for errors and warnings. */
 export const LEAVE_CACHE =
@@ -89,8 +96,8 @@ const MAY_NEED_TLS = "it may require TLS, or another service may be using that p
 export const CREATE_DATABASE = "create it, or correct the address";
 
 /**
- * The messages of OpenSSL, Node, the drivers and the servers, which have no usable code. Never add one of our own
- * sentences: pass `remedy` where the error is created.
+ * The messages of OpenSSL, Node, the drivers and the servers, which have no usable code. Never add one of our
+ * own sentences: pass `remedy` where the error is created.
  */
 const FOREIGN_MESSAGES: readonly (readonly [words: RegExp, remedy: string])[] = [
   [
@@ -123,7 +130,9 @@ const FOREIGN_MESSAGES: readonly (readonly [words: RegExp, remedy: string])[] = 
   [/alert certificate required/i, "the server requires a client certificate: set tls.cert and tls.key"],
 ];
 
-/** A reason that an adapter has found for a failed connection. It passes its remedy on to the `BackendError`. */
+/**
+ * A reason that an adapter has found for a failed connection. It passes its remedy on to the `BackendError`.
+ */
 export class AdvisedError extends Error {
   readonly remedy: string;
 
@@ -139,7 +148,9 @@ export function remedyForCause(cause: unknown, detail: string): string | undefin
   return FOREIGN_MESSAGES.find(([words]) => words.test(detail))?.[1];
 }
 
-/** The remedy that belongs in the fault's own message. Undefined if it only has the general one for its code. */
+/**
+ * The remedy that belongs in the fault's own message. Undefined if it only has the general one for its code.
+ */
 export function specificRemedy({ code, remedy }: Pick<BackendFault, "code" | "remedy">): string | undefined {
   return remedy === GENERAL_REMEDIES[code] ? undefined : remedy;
 }

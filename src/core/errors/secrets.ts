@@ -1,11 +1,14 @@
 /** Redacts credentials from every error of quorum-lock and every line that the CLI prints. */
 
 /**
- * Matches from the scheme to the last "@", because an unencoded password may itself contain "@". The URL templates
- * in our help texts are exempt.
+ * Matches from the scheme to the last "@", because an unencoded password may itself contain "@". The URL
+ * templates in our help texts are exempt.
  */
 const LOGIN = /\b([a-z][a-z0-9+.-]*:\/\/)(?!\[(?:\[?USER|:ACL-TOKEN)\b).*@/gis;
-/** Matches `scheme://user:password` without a host: what follows the colon is not a port. IPv6 addresses are exempt. */
+/**
+ * Matches `scheme://user:password` without a host: what follows the colon is not a port. IPv6 addresses are
+ * exempt.
+ */
 const LOGIN_ALONE =
   /\b([a-z][a-z0-9+.-]*:\/\/[^\s:/?#@[\]"]*:)(?!(?:\d{1,5}|PORT)(?:[/?#,"'\s)]|$))[^\s/?#@"]+/gi;
 /** Matches URL parameters, `host=a password=b` and JSON. */
@@ -14,12 +17,14 @@ const NAMED =
 /** `?token=…`, signed URLs and `"token": "…"`. Not "token: 42", which in this project is a fencing token. */
 const TOKEN = /((?:token|\bsig|signature|[?&]key|jwt)=["']?|token["']\s*:\s*["'])[^\s&;,"']+/gi;
 const AUTHORIZATION = /(\bBearer\s+|\bauthorization["']?\s*[=:]\s*["']?(?:Basic|Token)\s+)[^\s,;"']+/gi;
-/** This one sees text of any length. Without a limit on the scheme, it would take quadratic time on "a.a.a.…". */
+/**
+ * This one sees text of any length. Without a limit on the scheme, it would take quadratic time on "a.a.a.…".
+ */
 const URL_IN_TEXT = /[a-z][a-z0-9+.-]{0,31}:\/\/[^\s"'<>]+/gi;
 
 /**
- * The patterns for logins take quadratic time, and a value may come from a request body. A longer one is hidden
- * entirely, because cutting it could drop the "@" that marks a password.
+ * The patterns for logins take quadratic time, and a value may come from a request body. A longer one is
+ * hidden entirely, because cutting it could drop the "@" that marks a password.
  */
 export const MAX_SHOWN_LENGTH = 1_024;
 
@@ -42,7 +47,9 @@ export function textWithoutPasswords(text: string): string {
   );
 }
 
-/** Properties in which database and HTTP clients attach the request, with its credentials, or the response. */
+/**
+ * Properties in which database and HTTP clients attach the request, with its credentials, or the response.
+ */
 const CARRIERS = [
   "command",
   "client",

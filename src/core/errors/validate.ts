@@ -1,14 +1,17 @@
 /** Argument checks that the locker, the adapters and the guards share. */
 import { formatValue, InvalidOptionError, type OptionName } from "./errors.js";
 
-/** The names for {@link rejectUnknownOptions}. The compiler rejects a list that lacks one of `Options`, or adds one. */
+/**
+ * The names for {@link rejectUnknownOptions}. The compiler rejects a list that lacks one of `Options`, or
+ * adds one.
+ */
 export function optionNames<Options>(names: Readonly<Record<keyof Options, true>>): ReadonlySet<string> {
   return new Set(Object.keys(names));
 }
 
 /**
- * Rejects a misspelled option, which would otherwise silently get its default. `which` names the options in the
- * message.
+ * Rejects a misspelled option, which would otherwise silently get its default. `which` names the options in
+ * the message.
  */
 export function rejectUnknownOptions(options: object, known: ReadonlySet<string>, which: string): void {
   if (typeof options !== "object" || options === null || Array.isArray(options))
@@ -42,7 +45,10 @@ export function checkInteger(
   return value;
 }
 
-/** Doesn't show a string. After a slip such as `withLock(key, options, await refresh())`, it is the function's result, which may be secret. */
+/**
+ * Doesn't show a string. After a slip such as `withLock(key, options, await refresh())`, it is the function's
+ * result, which may be secret.
+ */
 export function notAFunctionError(option: string, value: unknown): InvalidOptionError {
   return new InvalidOptionError(option, "a function", typeof value === "string" ? "a string" : value);
 }

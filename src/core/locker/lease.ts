@@ -27,8 +27,8 @@ export interface LeaseJson {
 }
 
 /**
- * A time-limited hold on a lock. No other lease on the key is valid while {@link Lease.remainingMs} is above 0,
- * under the assumptions in `docs/locking/guarantees.md`.
+ * A time-limited hold on a lock. No other lease on the key is valid while {@link Lease.remainingMs} is above
+ * 0, under the assumptions in `docs/locking/guarantees.md`.
  *
  * A lease can't stop a paused process from writing after the lease has expired. To reject such writes, pass
  * {@link Lease.token} to a guard at the resource.
@@ -36,57 +36,64 @@ export interface LeaseJson {
 export interface Lease extends AsyncDisposable {
   readonly key: string;
   /**
-   * The fencing token, which is larger than that of every earlier lease on the key. It is a safe integer of up to 16
-   * digits, so store it in a 64-bit column.
+   * The fencing token, which is larger than that of every earlier lease on the key. It is a safe integer of
+   * up to 16 digits, so store it in a 64-bit column.
    */
   readonly token: number;
   /**
-   * Aborts when the lease is lost, with a {@link LeaseLostError} as its reason. On expiry it aborts up to 50 ms early,
-   * based only on the local clock.
+   * Aborts when the lease is lost, with a {@link LeaseLostError} as its reason. On expiry it aborts up to 50
+   * ms early, based only on the local clock.
    *
-   * If a callback throws, it aborts with an "AbortError" before the lock is released, to stop the rest of that callback's work.
-   * After `callbackTimeoutMs`, or a job's `timeoutMs`, it aborts with a {@link TimeoutError}. It doesn't abort when a callback succeeds, or when you release the lease.
+   * If a callback throws, it aborts with an "AbortError" before the lock is released, to stop the rest of
+   * that callback's work. After `callbackTimeoutMs`, or a job's `timeoutMs`, it aborts with a
+   * {@link TimeoutError}. It doesn't abort when a callback succeeds, or when you release the lease.
    *
-   * A lease from `acquire` has no callback, so only a loss aborts its signal. Wait for all of your work before you release it.
+   * A lease from `acquire` has no callback, so only a loss aborts its signal. Wait for all of your work
+   * before you release it.
    */
   readonly signal: AbortSignal;
   /**
-   * The remaining validity in whole milliseconds, or 0 once the lease has been lost or released. Every access reads the
-   * clock. It never exceeds `maxValidityMs`: with a longer TTL, it rises again each time the lock is confirmed.
+   * The remaining validity in whole milliseconds, or 0 once the lease has been lost or released. Every access
+   * reads the clock. It never exceeds `maxValidityMs`: with a longer TTL, it rises again each time the lock
+   * is confirmed.
    */
   readonly remainingMs: number;
   /**
-   * Throws `LEASE_LOST` unless the lease is valid for at least another `forMs` milliseconds (default 0). It reads
-   * the clock, so it is accurate even right after the process was stalled or suspended.
+   * Throws `LEASE_LOST` unless the lease is valid for at least another `forMs` milliseconds (default 0). It
+   * reads the clock, so it is accurate even right after the process was stalled or suspended.
    */
   assertHeld(forMs?: number): void;
   /**
-   * Extends the lease to `ttlMs` from now, and never shortens it. Resolves to the remaining validity in milliseconds.
+   * Extends the lease to `ttlMs` from now, and never shortens it. Resolves to the remaining validity in
+   * milliseconds.
    *
-   * Rejects with `INVALID_OPTION` if `ttlMs` exceeds both `maxValidityMs` and the TTL that the lock was acquired with.
-   * Rejects with `LEASE_LOST` if the lease has been lost or released. Rejects with `NO_QUORUM` if too few backends
-   * confirm, in which case the lease remains valid until its previous expiry.
+   * Rejects with `INVALID_OPTION` if `ttlMs` exceeds both `maxValidityMs` and the TTL that the lock was
+   * acquired with. Rejects with `LEASE_LOST` if the lease has been lost or released. Rejects with `NO_QUORUM`
+   * if too few backends confirm, in which case the lease remains valid until its previous expiry.
    */
   extend(options?: ExtendOptions): Promise<number>;
   /**
-   * Releases the lock on every backend where this lease still holds it. Never rejects, and is safe to call again.
-   * If a lease from `acquire` or `tryAcquire` was already lost, this warns with `LOST_BEFORE_RELEASE`. Resolves to:
+   * Releases the lock on every backend where this lease still holds it. Never rejects, and is safe to call
+   * again. If a lease from `acquire` or `tryAcquire` was already lost, this warns with `LOST_BEFORE_RELEASE`.
+   * Resolves to:
    * - "released": the lock is free.
    * - "not-owner": this lease no longer held the lock.
-   * - "unknown": too few backends responded. The release is retried in the background, and at worst the lock expires at
-   *   the end of its TTL.
+   * - "unknown": too few backends responded. The release is retried in the background, and at worst the lock
+   *   expires at the end of its TTL.
    */
   release(): Promise<ReleaseOutcome>;
   /**
-   * Ends the lease, but leaves the lock in place until its TTL. Resolves to a string that any process can pass to
-   * {@link Locker.releaseDetached}. The string contains a secret, so don't log it. A later `release` does nothing.
+   * Ends the lease, but leaves the lock in place until its TTL. Resolves to a string that any process can
+   * pass to {@link Locker.releaseDetached}. The string contains a secret, so don't log it. A later `release`
+   * does nothing.
    *
-   * It first puts the lock on every member that responds, which takes one round trip, or a few seconds if a member
-   * hangs or has just restarted. After that nobody restores the lock, so data loss can free it early. Send
-   * {@link Lease.token} along with the work, and check it with a guard.
+   * It first puts the lock on every member that responds, which takes one round trip, or a few seconds if a
+   * member hangs or has just restarted. After that nobody restores the lock, so data loss can free it early.
+   * Send {@link Lease.token} along with the work, and check it with a guard.
    *
-   * Rejects with `INVALID_OPTION` if the lease is being renewed, so acquire it with `ttlMs`. Rejects with `LEASE_LOST`
-   * if it has ended. Rejects with `NO_QUORUM` if too few backends confirm, in which case you still hold the lease.
+   * Rejects with `INVALID_OPTION` if the lease is being renewed, so acquire it with `ttlMs`. Rejects with
+   * `LEASE_LOST` if it has ended. Rejects with `NO_QUORUM` if too few backends confirm, in which case you
+   * still hold the lease.
    *
    * @example
    * ```ts

@@ -10,41 +10,46 @@ import type { ResolvedOptions } from "./locker.js";
 /** Options for a single acquire. They default to the locker's options. */
 export interface AcquireOptions {
   /**
-   * How long the lock lasts unless it is extended, in milliseconds, up to one day. Default: the locker's `ttlMs`. If it
-   * exceeds `maxValidityMs`, the lease is confirmed in the background until the TTL has passed. Consul, etcd and
-   * memcached let a lock expire up to 2, 3 and 4 seconds late.
+   * How long the lock lasts unless it is extended, in milliseconds, up to one day. Default: the locker's
+   * `ttlMs`. If it exceeds `maxValidityMs`, the lease is confirmed in the background until the TTL has
+   * passed. Consul, etcd and memcached let a lock expire up to 2, 3 and 4 seconds late.
    *
-   * Passing it to `acquire` or `tryAcquire` turns off renewal, so the lock ends after this time even if your work hasn't.
+   * Passing it to `acquire` or `tryAcquire` turns off renewal, so the lock ends after this time even if your
+   * work hasn't.
    */
   readonly ttlMs?: number | undefined;
   /**
-   * How long to wait for a holder to release the lock, in milliseconds. Default: the locker's `waitMs`. Not allowed in `tryAcquire`.
+   * How long to wait for a holder to release the lock, in milliseconds. Default: the locker's `waitMs`. Not
+   * allowed in `tryAcquire`.
    *
-   * It is not a timeout. A held lock is reported two round trips after the wait. Silent backends always get five seconds, and can
-   * delay the call until ten seconds after its wait, plus the time to connect.
+   * It is not a timeout. A held lock is reported two round trips after the wait. Silent backends always get
+   * five seconds, and can delay the call until ten seconds after its wait, plus the time to connect.
    */
   readonly waitMs?: number | undefined;
   /**
-   * The only hard limit on a call, as in `AbortSignal.timeout(2_000)`. It rejects the call at once with `ABORTED`, and releases
-   * whatever the backends had granted. It has no effect on a lease that the call has already returned or started its function with.
+   * The only hard limit on a call, as in `AbortSignal.timeout(2_000)`. It rejects the call at once with
+   * `ABORTED`, and releases whatever the backends had granted. It has no effect on a lease that the call has
+   * already returned or started its function with.
    */
   readonly signal?: AbortSignal | undefined;
   /**
-   * Renews the lease until it is released or lost. Default true, except in an `acquire` or `tryAcquire` call that passes
-   * `ttlMs`.
+   * Renews the lease until it is released or lost. Default true, except in an `acquire` or `tryAcquire` call
+   * that passes `ttlMs`.
    */
   readonly keepAlive?: boolean | undefined;
-  /** A human-readable holder name for this lock, such as a job or request id. Default: the locker's `label`. */
+  /**
+   * A human-readable holder name for this lock, such as a job or request id. Default: the locker's `label`.
+   */
   readonly label?: string | undefined;
 }
 
 /** Options for a call that runs a callback under a lock. */
 export interface CallbackOptions extends AcquireOptions {
   /**
-   * How long the callback may take, in milliseconds, not counting the wait. After that, `lease.signal` aborts. The lock is
-   * kept until the callback settles, and the call then rejects with `TIMEOUT`. That never hides an `OUTCOME_UNKNOWN`, or an inner
-   * call's error with `returned`: those are passed on. To free the lock of a callback that hangs, pass
-   * `ttlMs` with `keepAlive: false` instead. Default: no limit.
+   * How long the callback may take, in milliseconds, not counting the wait. After that, `lease.signal`
+   * aborts. The lock is kept until the callback settles, and the call then rejects with `TIMEOUT`. That never
+   * hides an `OUTCOME_UNKNOWN`, or an inner call's error with `returned`: those are passed on. To free the
+   * lock of a callback that hangs, pass `ttlMs` with `keepAlive: false` instead. Default: no limit.
    */
   readonly callbackTimeoutMs?: number | undefined;
 }
@@ -52,18 +57,21 @@ export interface CallbackOptions extends AcquireOptions {
 /** Options for `withLock`. */
 export interface WithLockOptions extends CallbackOptions {
   /**
-   * Lets nested `withLock` calls share this lock, if they set this option too. Default false: a nested call waits for
-   * the lock, and fails after `waitMs`. See `docs/locking/which-lock.md`.
+   * Lets nested `withLock` calls share this lock, if they set this option too. Default false: a nested call
+   * waits for the lock, and fails after `waitMs`. See `docs/locking/which-lock.md`.
    *
-   * Inner calls must be awaited. A call from an event listener or a timer also counts as nested, and runs beside the outer
-   * callback with the same token. If the outer callback returns first, the locker warns with `UNAWAITED_WORK`.
+   * Inner calls must be awaited. A call from an event listener or a timer also counts as nested, and runs
+   * beside the outer callback with the same token. If the outer callback returns first, the locker warns with
+   * `UNAWAITED_WORK`.
    */
   readonly reentrant?: boolean | undefined;
 }
 
 /** Options for `close`. */
 export interface CloseOptions {
-  /** How long to wait for held leases to be released, in milliseconds. They are renewed meanwhile. Default 0. */
+  /**
+   * How long to wait for held leases to be released, in milliseconds. They are renewed meanwhile. Default 0.
+   */
   readonly drainMs?: number | undefined;
 }
 
@@ -96,7 +104,9 @@ export interface ResolvedAcquire {
   readonly keepAlive: boolean;
   readonly ownerSuffix: string;
   readonly caller: CallerName;
-  /** Aborts the wait like `signal`, but is cheaper: creating an AbortController costs a fifth of a request. */
+  /**
+   * Aborts the wait like `signal`, but is cheaper: creating an AbortController costs a fifth of a request.
+   */
   readonly until?: { interrupted(): boolean; listen(listener: () => void): () => void };
 }
 

@@ -14,7 +14,8 @@ export function checkKey(key: string): string {
   if (typeof key !== "string") throw new InvalidKeyError("a string", key);
   if (key.length === 0) throw new InvalidKeyError("a non-empty string", key);
 
-  // A UTF-16 code unit takes at most three bytes in UTF-8, so most keys don't have to be encoded to be measured.
+  // A UTF-16 code unit takes at most three bytes in UTF-8, so most keys don't have to be encoded to be
+  // measured.
   const isShort = key.length * 3 <= MAX_KEY_BYTES;
   if (!isShort && (key.length > MAX_KEY_BYTES || encoder.encode(key).length > MAX_KEY_BYTES)) {
     throw new InvalidKeyError(`at most ${MAX_KEY_BYTES} bytes in UTF-8`, key);

@@ -14,8 +14,8 @@ import { checkedSuffix, checkTtl, checkValidity, checkWait, oneOf } from "./chec
 import { DEFAULTS, LIMITS } from "./limits.js";
 
 /**
- * A logger such as pino, bunyan or `console`. Each call receives an object with structured fields, and a message. A winston logger
- * is recognized, and receives the message among the fields.
+ * A logger such as pino, bunyan or `console`. Each call receives an object with structured fields, and a
+ * message. A winston logger is recognized, and receives the message among the fields.
  */
 export interface Logger {
   debug(fields: object, text: string): void;
@@ -29,68 +29,71 @@ export interface Logger {
 /**
  * Which backends an acquire contacts first.
  * - "all": all backends at once.
- * - "auto": just a quorum, if the backends respond within 5 ms or the locker is busy. The other backends are contacted
- *   as soon as one in that quorum refuses, or after 10 to 20 ms if the lock is still pending. A lock that is held is copied
- *   to them after another 100 to 200 ms, or without that delay if a durable backend has granted it, its TTL is under
- *   five seconds, or `restartGuard` is "off".
+ * - "auto": just a quorum, if the backends respond within 5 ms or the locker is busy. The other backends are
+ *   contacted as soon as one in that quorum refuses, or after 10 to 20 ms if the lock is still pending. A
+ *   lock that is held is copied to them after another 100 to 200 ms, or without that delay if a durable
+ *   backend has granted it, its TTL is under five seconds, or `restartGuard` is "off".
  *
- * With "auto", the first `tryAcquire` on a held key can take a second round trip. After a lost attempt, and while it
- * waits for a held key, an acquire contacts all backends.
+ * With "auto", the first `tryAcquire` on a held key can take a second round trip. After a lost attempt, and
+ * while it waits for a held key, an acquire contacts all backends.
  */
 export type FanOut = "auto" | "all";
 
 /** Options for `createLocker`. */
 export interface LockerOptions {
   /**
-   * The independent backends that vote. Three or five is typical. An even number adds no fault tolerance: four backends
-   * tolerate one failure, just as three do.
+   * The independent backends that vote. Three or five is typical. An even number adds no fault tolerance:
+   * four backends tolerate one failure, just as three do.
    */
   readonly backends: readonly Backend[];
   /**
-   * How long a lock lasts unless it is extended, in milliseconds, up to one day. Default 10,000. With a single durable
-   * backend, such as PostgreSQL or etcd, the default is 30,000, so that a lease outlasts a restart or a leader election.
-   * Neither default exceeds `maxValidityMs`.
+   * How long a lock lasts unless it is extended, in milliseconds, up to one day. Default 10,000. With a
+   * single durable backend, such as PostgreSQL or etcd, the default is 30,000, so that a lease outlasts a
+   * restart or a leader election. Neither default exceeds `maxValidityMs`.
    */
   readonly ttlMs?: number | undefined;
   /**
-   * How long a call waits for a holder to release the lock, in milliseconds; 0 disables waiting. The default outlasts a crashed
-   * holder and the quarantine of a restarted backend: 40,000 with the default `maxValidityMs`, and a few seconds more on
-   * backends with coarse clocks, such as etcd and memcached.
+   * How long a call waits for a holder to release the lock, in milliseconds; 0 disables waiting. The default
+   * outlasts a crashed holder and the quarantine of a restarted backend: 40,000 with the default
+   * `maxValidityMs`, and a few seconds more on backends with coarse clocks, such as etcd and memcached.
    *
-   * It is not a timeout. A held lock is reported two round trips after the wait. Silent backends always get five seconds, and can
-   * delay a call until ten seconds after its wait, plus the time to connect. For a hard limit, pass a `signal`.
+   * It is not a timeout. A held lock is reported two round trips after the wait. Silent backends always get
+   * five seconds, and can delay a call until ten seconds after its wait, plus the time to connect. For a hard
+   * limit, pass a `signal`.
    */
   readonly waitMs?: number | undefined;
   /**
-   * How many backends must grant a lock. Default and minimum: a majority. A larger quorum tolerates undetected data
-   * loss on a backend. The quorum is set at bootstrap, and can be changed with `quorum-lock change-servers`.
-   * If this option differs from the stored quorum, the stored one applies, and the locker warns with
-   * `MEMBERSHIP_MISMATCH`.
+   * How many backends must grant a lock. Default and minimum: a majority. A larger quorum tolerates
+   * undetected data loss on a backend. The quorum is set at bootstrap, and can be changed with
+   * `quorum-lock change-servers`. If this option differs from the stored quorum, the stored one applies, and
+   * the locker warns with `MEMBERSHIP_MISMATCH`.
    */
   readonly quorum?: number | undefined;
   /**
-   * The longest that a lease is valid without being confirmed by a quorum, in milliseconds. It doesn't limit TTLs: the
-   * holder of a longer lock confirms it in the background. A backend that may have lost locks is quarantined for
-   * slightly longer than this. All clients of these backends must use the same value. Default 30,000.
+   * The longest that a lease is valid without being confirmed by a quorum, in milliseconds. It doesn't limit
+   * TTLs: the holder of a longer lock confirms it in the background. A backend that may have lost locks is
+   * quarantined for slightly longer than this. All clients of these backends must use the same value. Default
+   * 30,000.
    */
   readonly maxValidityMs?: number | undefined;
   /**
-   * The maximum skew between the wall clocks of clients and backends, in milliseconds. All hosts that run the same job must
-   * use the same value. Default 1,000.
+   * The maximum skew between the wall clocks of clients and backends, in milliseconds. All hosts that run the
+   * same job must use the same value. Default 1,000.
    */
   readonly clockSkewMs?: number | undefined;
   /** The maximum rate at which any clock drifts from true time, in parts per million. Default 5,000. */
   readonly driftPpm?: number | undefined;
   /**
-   * How to treat a backend that may have lost its data. With "auto", the default, and with "strict", it is quarantined. They
-   * differ if all backends are empty: "auto" then only waits if a Redis or memcached server has just started, and "strict"
-   * always waits, which also covers a flush. "off" never waits, so a restart can give a lock two holders.
+   * How to treat a backend that may have lost its data. With "auto", the default, and with "strict", it is
+   * quarantined. They differ if all backends are empty: "auto" then only waits if a Redis or memcached server
+   * has just started, and "strict" always waits, which also covers a flush. "off" never waits, so a restart
+   * can give a lock two holders.
    */
   readonly restartGuard?: RestartGuard | undefined;
   /**
-   * How long backends retain a key's counter after its lock has ended, in milliseconds. The counter keeps tokens increasing
-   * when a wall clock is set back by up to this much. A counter that is ahead of the clock, as after `raiseToken`, stays
-   * until the clock has passed it by this much. Default: one hour.
+   * How long backends retain a key's counter after its lock has ended, in milliseconds. The counter keeps
+   * tokens increasing when a wall clock is set back by up to this much. A counter that is ahead of the clock,
+   * as after `raiseToken`, stays until the clock has passed it by this much. Default: one hour.
    */
   readonly tokenRetentionMs?: number | undefined;
   /**
@@ -101,22 +104,26 @@ export interface LockerOptions {
   /** Which backends an acquire contacts first. Default "auto". */
   readonly fanOut?: FanOut | undefined;
   /**
-   * The maximum delay between attempts, in milliseconds. Default 250, which grows to 980 while one holder keeps the
-   * lock, or 1,250 if a backend notifies waiters of releases. Waiters that poll a busy key usually stay well below it.
+   * The maximum delay between attempts, in milliseconds. Default 250, which grows to 980 while one holder
+   * keeps the lock, or 1,250 if a backend notifies waiters of releases. Waiters that poll a busy key usually
+   * stay well below it.
    */
   readonly maxRetryDelayMs?: number | undefined;
   /**
-   * A human-readable holder name of at most 64 bytes, such as a host or a job. It appears in `inspect`, events,
-   * logs and other clients' errors, and anyone with read access to a backend can see it. Default: host name and
-   * process id.
+   * A human-readable holder name of at most 64 bytes, such as a host or a job. It appears in `inspect`,
+   * events, logs and other clients' errors, and anyone with read access to a backend can see it. Default:
+   * host name and process id.
    */
   readonly label?: string | undefined;
   /**
-   * A logger such as pino or winston. Without one, nothing is logged. Level "info" logs changes of state and problems; "debug"
-   * adds every acquire and release.
+   * A logger such as pino or winston. Without one, nothing is logged. Level "info" logs changes of state and
+   * problems; "debug" adds every acquire and release.
    */
   readonly logger?: Logger | undefined;
-  /** Replaces clocks, timers and randomness, for simulations and tests. It is as unstable as `quorum-lock/testing`. Warnings are then not printed. */
+  /**
+   * Replaces clocks, timers and randomness, for simulations and tests. It is as unstable as
+   * `quorum-lock/testing`. Warnings are then not printed.
+   */
   readonly system?: System | undefined;
 }
 
@@ -129,7 +136,9 @@ export interface ResolvedOptions {
   readonly configuredQuorum: number | undefined;
   readonly deployment: Deployment;
   readonly clockBounds: ClockBounds;
-  /** How long a failover may keep the quorum from responding. Leases are extended early enough to outlast it. */
+  /**
+   * How long a failover may keep the quorum from responding. Leases are extended early enough to outlast it.
+   */
   readonly failoverMs: number;
   readonly retry: BackoffBounds;
   readonly fanOut: FanOut;
@@ -213,7 +222,9 @@ export function resolveOptions(options: LockerOptions): ResolvedOptions {
   };
 }
 
-/** The settings for one backend. Its quarantine only allows for its own clock, whatever else the client lists. */
+/**
+ * The settings for one backend. Its quarantine only allows for its own clock, whatever else the client lists.
+ */
 export function deploymentOn(backend: Backend, { deployment, clockBounds }: ResolvedOptions): Deployment {
   const bounds = { ...deployment, driftPpm: clockBounds.driftPpm, lateByMs: backend.capabilities.lateByMs };
   return { ...deployment, quarantineMs: quarantineMs(bounds) };
@@ -223,8 +234,8 @@ export function deploymentOn(backend: Backend, { deployment, clockBounds }: Reso
 const WAIT_MARGIN_MS = 5_000;
 
 /**
- * Outlasts the longest startup wait, and so any quarantine and the lease of a crashed holder. It doesn't grow with a long TTL,
- * because nobody expects a call to wait for a day unless they have asked for that.
+ * Outlasts the longest startup wait, and so any quarantine and the lease of a crashed holder. It doesn't grow
+ * with a long TTL, because nobody expects a call to wait for a day unless they have asked for that.
  */
 function defaultWaitMs(startupWaitMs: number): number {
   return Math.min(Math.ceil((startupWaitMs + WAIT_MARGIN_MS) / 1_000) * 1_000, LIMITS.maxWaitMs);
@@ -233,13 +244,17 @@ function defaultWaitMs(startupWaitMs: number): number {
 /** A dead holder blocks its key for a whole TTL, so anything longer must be the user's choice. */
 const MAX_DEFAULT_TTL_MS = 30_000;
 
-/** With one durable server, the default lease must outlast that server's own failover, restart or slow spell. */
+/**
+ * With one durable server, the default lease must outlast that server's own failover, restart or slow spell.
+ */
 function defaultTtlMs(backends: readonly Backend[], failoverMs: number): number {
   if (isOneDurableServer(backends)) return MAX_DEFAULT_TTL_MS;
   return Math.min(Math.max(DEFAULTS.ttlMs, 2 * failoverMs), MAX_DEFAULT_TTL_MS);
 }
 
-/** How long one backend's failover may keep the quorum from responding. 0 if the other backends form a quorum. */
+/**
+ * How long one backend's failover may keep the quorum from responding. 0 if the other backends form a quorum.
+ */
 function quorumFailoverMs(backends: readonly Backend[], quorum: number): number {
   if (backends.length > quorum) return 0;
   return Math.max(...backends.map(({ capabilities }) => capabilities.failoverMs ?? 0));
@@ -263,7 +278,9 @@ const LOCKER_OPTIONS = optionNames<LockerOptions>({
   system: true,
 });
 
-/** A long host name is cut at the front, because the pods of a Kubernetes Deployment differ only at the end. */
+/**
+ * A long host name is cut at the front, because the pods of a Kubernetes Deployment differ only at the end.
+ */
 function defaultLabel(): string {
   const ofProcess = `:${process.pid}`;
   const host = hostname().replace(/[^\w.-]/g, "-");

@@ -1,12 +1,15 @@
 /** How long a request and an attempt may take. All durations are in milliseconds. */
 
 /**
- * See {@link maxAttemptMs}. This is part of the stored format, although no record states it: each client relies on the
- * value of all others, so raising it would be unsafe during a rolling upgrade.
+ * See {@link maxAttemptMs}. This is part of the stored format, although no record states it: each client
+ * relies on the value of all others, so raising it would be unsafe during a rolling upgrade.
  */
 const MAX_ATTEMPT_MS = 2_000;
 export const MAX_RENEWAL_ALLOWANCE_MS = 2_000;
-/** Longer than a virtual machine stands still when it is migrated, and shorter than an HTTP client usually waits. */
+/**
+ * Longer than a virtual machine stands still when it is migrated, and shorter than an HTTP client usually
+ * waits.
+ */
 const RETRY_WINDOW_MS = 5_000;
 
 /** A backend in a client's list. */
@@ -20,19 +23,20 @@ export function renewalAllowanceMs(ttlMs: number): number {
 }
 
 /**
- * How long the backends have to answer an attempt or any other request: two seconds, or five for one durable server, but at
- * most half of the TTL. A longer limit costs nothing while a quorum answers, because nobody waits for the other backends.
+ * How long the backends have to answer an attempt or any other request: two seconds, or five for one durable
+ * server, but at most half of the TTL. A longer limit costs nothing while a quorum answers, because nobody
+ * waits for the other backends.
  */
 export function timeLimitMs(listed: readonly Listed[], ttlMs: number): number {
   return Math.min(isOneDurableServer(listed) ? RETRY_WINDOW_MS : MAX_ATTEMPT_MS, ttlMs / 2);
 }
 
 /**
- * The longest time from an attempt's first request to its win, regardless of its TTL. See {@link lateVoteMs} for the
- * exception.
+ * The longest time from an attempt's first request to its win, regardless of its TTL. See {@link lateVoteMs}
+ * for the exception.
  *
- * Recovery from data loss depends on this bound. A grant that a backend has lost can't contribute to a win after
- * this time, so the backend may then restore other leases' locks (`mayRestoreLocks` in `metadata.ts`).
+ * Recovery from data loss depends on this bound. A grant that a backend has lost can't contribute to a win
+ * after this time, so the backend may then restore other leases' locks (`mayRestoreLocks` in `metadata.ts`).
  */
 export function maxAttemptMs(maxValidityMs: number): number {
   return Math.min(MAX_ATTEMPT_MS, maxValidityMs / 2);
@@ -42,13 +46,15 @@ export function maxAttemptMs(maxValidityMs: number): number {
  * For how long a vote counts, if that is longer than {@link maxAttemptMs}. It is 0
  * unless the client lists one durable server.
  *
- * Such a client can only win if that server is the whole quorum. Its grant then decides the attempt, and a late reply is
- * the same as a prompt one whose holder is paused at once. Every rule already allows for such a holder, except the
- * bootstrap pause, which needs its heartbeat. Suppose a lone Redis grants a key and restarts empty. A new client bootstraps
- * it and gets the key, and then the first reply arrives. So the server must be durable.
+ * Such a client can only win if that server is the whole quorum. Its grant then decides the attempt, and a
+ * late reply is the same as a prompt one whose holder is paused at once. Every rule already allows for such a
+ * holder, except the bootstrap pause, which needs its heartbeat. Suppose a lone Redis grants a key and
+ * restarts empty. A new client bootstraps it and gets the key, and then the first reply arrives. So the
+ * server must be durable.
  *
- * A lease counts from its request, and its renewal will be just as slow, so a grant that takes more than half of the TTL
- * can't be kept. If nobody renews the lease, its holder has chosen the TTL by its work, and needs most of it.
+ * A lease counts from its request, and its renewal will be just as slow, so a grant that takes more than half
+ * of the TTL can't be kept. If nobody renews the lease, its holder has chosen the TTL by its work, and needs
+ * most of it.
  */
 export function lateVoteMs(
   listed: readonly Listed[],
@@ -58,7 +64,10 @@ export function lateVoteMs(
   return isRenewed ? ttlMs / 2 : ttlMs / 5;
 }
 
-/** For how long after its request a vote counts, given the results of {@link maxAttemptMs} and {@link lateVoteMs}. */
+/**
+ * For how long after its request a vote counts, given the results of {@link maxAttemptMs} and
+ * {@link lateVoteMs}.
+ */
 export function voteWindowMs(attemptMs: number, lateMs: number): number {
   return Math.max(attemptMs, lateMs);
 }
@@ -67,7 +76,10 @@ export function isOneDurableServer(listed: readonly Listed[]): boolean {
   return listed.length === 1 && listed.every(({ capabilities }) => capabilities.durable);
 }
 
-/** For how long a call repeats attempts that bring no clear answer, however short its wait is. It is not a safety bound. */
+/**
+ * For how long a call repeats attempts that bring no clear answer, however short its wait is. It is not a
+ * safety bound.
+ */
 export function retryWindowMs(maxValidityMs: number): number {
   return Math.min(RETRY_WINDOW_MS, maxValidityMs / 2);
 }

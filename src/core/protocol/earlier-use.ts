@@ -13,8 +13,8 @@ export function showsEarlierUse(servers: readonly ServerState[]): boolean {
 }
 
 function awaitsBootstrap({ phase, membership }: ServerState): boolean {
-  // An empty server whose quarantine has run out is a spare that clients have listed for some time. If the others are
-  // empty too, they are likely to be members that have just restarted.
+  // An empty server whose quarantine has run out is a spare that clients have listed for some time. If the
+  // others are empty too, they are likely to be members that have just restarted.
   if (membership === undefined) return phase === "quarantine";
 
   const stored = parseMembership(membership);
@@ -22,8 +22,8 @@ function awaitsBootstrap({ phase, membership }: ServerState): boolean {
 }
 
 /**
- * They must be exactly the members. Suppose the list names only A, whose wait happens to be the longest. B and C may
- * already have granted locks, and lost them.
+ * They must be exactly the members. Suppose the list names only A, whose wait happens to be the longest. B
+ * and C may already have granted locks, and lost them.
  */
 function areAllInStartupWait(servers: readonly ServerState[]): boolean {
   return servers.every(

@@ -25,9 +25,9 @@ export interface Extension {
   /** When the lease expires if this extension fails. */
   readonly validUntil: Instant;
   /**
-   * Confirmations that arrive after this deadline don't count. A backend that loses its data relies on that: it waits
-   * this long, and then assumes that no vote from before the loss can still be counted (`mayRestoreLocks` in
-   * `metadata.ts`).
+   * Confirmations that arrive after this deadline don't count. A backend that loses its data relies on that:
+   * it waits this long, and then assumes that no vote from before the loss can still be counted
+   * (`mayRestoreLocks` in `metadata.ts`).
    */
   readonly confirmBefore: Instant;
   /** The first reply of each backend. */
@@ -41,16 +41,17 @@ export function extensionVerdict(extension: Extension, now: Instant): ExtensionV
   // A spare's denial says nothing about the lease: the server may belong to another deployment.
   const denied = votes.filter((vote, i) => vote === "not-owner" && rule.isSpare[i] !== true).length;
   if (denied > size - rule.quorum) return "revoked";
-  // Expiry is checked before success. Suppose the holder pauses, its locks expire, and another client takes the
-  // key, writes and releases it. The late extension could then recreate the locks on a quorum, and the holder would
-  // carry on without ever learning of the gap.
+  // Expiry is checked before success. Suppose the holder pauses, its locks expire, and another client takes
+  // the key, writes and releases it. The late extension could then recreate the locks on a quorum, and the
+  // holder would carry on without ever learning of the gap.
   if (now >= extension.validUntil) return "expired";
   if (now >= extension.confirmBefore) return "failed";
   if (isEnough(rule, votes, hasConfirmed)) return "extended";
   if (isEnough(rule, votes, mayConfirm)) return "pending";
 
-  // Even if the spares have ruled out a success, the members get their say. After a forced release, fast spares would
-  // otherwise fail every extension before the members could revoke the lease, and it would stay valid until it expired.
+  // Even if the spares have ruled out a success, the members get their say. After a forced release, fast
+  // spares would otherwise fail every extension before the members could revoke the lease, and it would stay
+  // valid until it expired.
   const ofMembers = membersOnly(rule);
   const areMembersUndecided =
     isEnough(ofMembers, votes, mayConfirm) && !isEnough(ofMembers, votes, hasConfirmed);
@@ -65,7 +66,9 @@ function hasConfirmed(vote: ExtendVote | undefined): boolean {
   return vote === "extended" || vote === "recreated";
 }
 
-/** When a lease expires after a successful extension. `sentAt` is the time just before the request was sent. */
+/**
+ * When a lease expires after a successful extension. `sentAt` is the time just before the request was sent.
+ */
 export function extendedUntil(
   validUntil: Instant,
   { sentAt, ttlMs }: { readonly sentAt: Instant; readonly ttlMs: number },
@@ -77,8 +80,9 @@ export function extendedUntil(
 /** A backend's latest confirmation of a lease. */
 export interface Confirmation {
   /**
-   * The arrival of the reply, plus the TTL that this backend has confirmed. The lease's longest TTL wouldn't do. If C
-   * misses the extension of a long lock to one hour, its lock expires in 30 seconds, and must be healed from then on.
+   * The arrival of the reply, plus the TTL that this backend has confirmed. The lease's longest TTL wouldn't
+   * do. If C misses the extension of a long lock to one hour, its lock expires in 30 seconds, and must be
+   * healed from then on.
    */
   readonly expiresBy: Instant;
   /** The incarnation that confirmed the lease, if known. */
@@ -88,10 +92,10 @@ export interface Confirmation {
 /**
  * True if an extension may recreate a missing lock on one backend.
  *
- * Without this, a rolling restart of A, B and C would end every long lease. But an operator who force-releases a
- * lock must not see the holder put it back. So the lock is only recreated if there is an innocent explanation: the
- * backend never confirmed the lease, has restarted since it did, or last confirmed it a whole TTL ago, so that the
- * lock has expired there. Recreating a lock in this way is called healing.
+ * Without this, a rolling restart of A, B and C would end every long lease. But an operator who
+ * force-releases a lock must not see the holder put it back. So the lock is only recreated if there is an
+ * innocent explanation: the backend never confirmed the lease, has restarted since it did, or last confirmed
+ * it a whole TTL ago, so that the lock has expired there. Recreating a lock in this way is called healing.
  */
 export function mayHeal(
   confirmation: Confirmation | undefined,
@@ -105,9 +109,10 @@ export function mayHeal(
 }
 
 /**
- * Like {@link mayHeal}, for the renewal worker, which doesn't know which backends granted the lock. It goes by a backend's
- * reply to its last extension. One that is quarantined has restarted. One that lacks the lock while another still has it
- * was skipped by hedging, or has joined the membership since. If all backends lack the lock, it was released or has expired.
+ * Like {@link mayHeal}, for the renewal worker, which doesn't know which backends granted the lock. It goes
+ * by a backend's reply to its last extension. One that is quarantined has restarted. One that lacks the lock
+ * while another still has it was skipped by hedging, or has joined the membership since. If all backends lack
+ * the lock, it was released or has expired.
  */
 export function mayHealUnconfirmed(backend: {
   readonly isQuarantined: boolean;

@@ -1,21 +1,24 @@
 /**
- * The wait queue of one key on one backend. It only makes waiting fair and fast. A reservation can at most make a
- * backend answer "held", so mutual exclusion never depends on it.
+ * The wait queue of one key on one backend. It only makes waiting fair and fast. A reservation can at most
+ * make a backend answer "held", so mutual exclusion never depends on it.
  *
- * All backends order tickets the same way, by timestamp and then by id, as in the mutual exclusion algorithms of
- * Lamport (1978) and Maekawa (1985). If each backend used its own order of arrival, A and B could keep reserving
- * the key for different waiters, and neither waiter would get a quorum.
+ * All backends order tickets the same way, by timestamp and then by id, as in the mutual exclusion algorithms
+ * of Lamport (1978) and Maekawa (1985). If each backend used its own order of arrival, A and B could keep
+ * reserving the key for different waiters, and neither waiter would get a quorum.
  */
 import type { ClockReading } from "./time.js";
 
 /**
- * How long a freed key is reserved for the first waiter. It is enough for a wake-up and an acquire with round trips
- * of 60 ms. It is also how long a dead waiter delays the others.
+ * How long a freed key is reserved for the first waiter. It is enough for a wake-up and an acquire with round
+ * trips of 60 ms. It is also how long a dead waiter delays the others.
  */
 export const RESERVATION_MS = 100;
 /** The upper bound for a reservation, even if a server with a different clock wrote it. */
 export const MAX_RESERVED_MS = 10_000;
-/** Keeps the record small. The earliest tickets stay, or a host that has just released would take each free place. */
+/**
+ * Keeps the record small. The earliest tickets stay, or a host that has just released would take each free
+ * place.
+ */
 export const MAX_QUEUE = 64;
 /** A ticket is only rewritten if that extends it by more than this many milliseconds, which saves writes. */
 export const SHORT_MS = 100;
@@ -47,7 +50,10 @@ export interface Ticket {
   readonly id: string;
   /** When the wait began, in microseconds of hybrid time. The earliest goes first. */
   readonly since: bigint;
-  /** The ticket's lifetime in milliseconds. Each attempt renews it, so only the ticket of a dead waiter expires. */
+  /**
+   * The ticket's lifetime in milliseconds. Each attempt renews it, so only the ticket of a dead waiter
+   * expires.
+   */
   readonly waitsMs: number;
 }
 
@@ -63,7 +69,10 @@ export function reservedMs({ until }: Reservation, now: ClockReading): number {
   return Math.min(until - now.atLeastMs, RESERVATION_MS);
 }
 
-/** Adds or renews a ticket. Returns the same object if the ticket is fresh enough, or if earlier ones fill the queue. */
+/**
+ * Adds or renews a ticket. Returns the same object if the ticket is fresh enough, or if earlier ones fill the
+ * queue.
+ */
 export function withTicket(
   queue: StoredQueue | undefined,
   ticket: Ticket,
@@ -118,8 +127,8 @@ export function reservedForNext(queue: StoredQueue | undefined, now: ClockReadin
 }
 
 /**
- * The waiters to wake when a key is freed: the first now, and the second after the reservation, in case the first
- * is dead.
+ * The waiters to wake when a key is freed: the first now, and the second after the reservation, in case the
+ * first is dead.
  */
 export function toWake(
   queue: StoredQueue | undefined,

@@ -1,11 +1,14 @@
 /**
- * Summarizes the records of one key on all backends, for `inspect` and `list`. No decision about a lease uses it.
- * It is a plain quorum read (Gifford 1979), and writes nothing back.
+ * Summarizes the records of one key on all backends, for `inspect` and `list`. No decision about a lease uses
+ * it. It is a plain quorum read (Gifford 1979), and writes nothing back.
  */
 import { backendsNeeded, type QuorumRule } from "./quorum.js";
 import { higherFence } from "./token.js";
 
-/** What one backend reported. `doubtful`: the backend is quarantined, so it may have lost a lock that is in use. */
+/**
+ * What one backend reported. `doubtful`: the backend is quarantined, so it may have lost a lock that is in
+ * use.
+ */
 export type KeySighting =
   | {
       readonly kind: "locked";
@@ -20,11 +23,13 @@ export type KeySighting =
 
 /**
  * The state of a key.
- * - "held": one owner has the lock on a quorum of the members. It needn't have any spares, since its list may be shorter.
+ * - "held": one owner has the lock on a quorum of the members. It needn't have any spares, since its list may
+ *   be shorter.
  * - "contended": two or more owners have locks, and none of them can have a quorum.
- * - "orphan": one owner has locks, but can't have a quorum. The locks are left over from a failed attempt or a lost
- *   lease.
- * - "free": no backend reports a lock, and too few are unreachable or quarantined for anyone to have a quorum.
+ * - "orphan": one owner has locks, but can't have a quorum. The locks are left over from a failed attempt or
+ *   a lost lease.
+ * - "free": no backend reports a lock, and too few are unreachable or quarantined for anyone to have a
+ *   quorum.
  * - "unknown": an owner may have a quorum, depending on the state of unreachable or quarantined backends.
  */
 export type KeyState = "held" | "contended" | "orphan" | "free" | "unknown";
@@ -43,11 +48,13 @@ export interface KeyStatus {
   /** The owner of a "held" or "orphan" key; undefined in other states. */
   readonly owner: string | undefined;
   /**
-   * The holder's fencing token: a fence that one of its backends granted and a quorum stores. Undefined if there is
-   * no such fence, for example after an operator has raised the counters.
+   * The holder's fencing token: a fence that one of its backends granted and a quorum stores. Undefined if
+   * there is no such fence, for example after an operator has raised the counters.
    */
   readonly token: bigint | undefined;
-  /** For a held key, the time until fewer than a quorum have its lock. Otherwise, until the last lock expires. */
+  /**
+   * For a held key, the time until fewer than a quorum have its lock. Otherwise, until the last lock expires.
+   */
   readonly remainingMs: number | undefined;
   /** The highest counter of any member; 0 when there is none. */
   readonly counter: bigint;
@@ -66,7 +73,8 @@ export function keyStatus(seen: readonly KeySighting[], rule: QuorumRule): KeySt
   const owners = [...new Set(locks.map(({ owner }) => owner))];
   const holder = owners.find((owner) => ownedBy(locksIn(members), owner).length >= quorum);
 
-  // An owner with a majority of the list may follow another membership, and keeps this client from locking either way.
+  // An owner with a majority of the list may follow another membership, and keeps this client from locking
+  // either way.
   const mayHold = (owner: string | undefined): boolean =>
     most(members, owner) >= quorum || most(listed, owner) >= backendsNeeded(rule);
   const possible = new Set(owners.filter(mayHold));
@@ -99,7 +107,9 @@ function stateWithoutHolder(owners: readonly string[], isUnknown: boolean): KeyS
   return owners.length === 1 ? "orphan" : "contended";
 }
 
-/** The most backends that may have a lock of `owner`. Pass undefined for an owner that no backend reported. */
+/**
+ * The most backends that may have a lock of `owner`. Pass undefined for an owner that no backend reported.
+ */
 function most(seen: readonly KeySighting[], owner: string | undefined): number {
   return seen.filter(
     (each) => each.kind === "fault" || each.doubtful || (each.kind === "locked" && each.owner === owner),

@@ -1,13 +1,13 @@
 /**
  * How each operation changes the record of one key on one backend.
  *
- * `store/session.ts` applies these functions between a read and a compare-and-swap. A store with a fast path, such
- * as a Lua script or a single SQL statement, repeats the rules in its own language. The conformance suite checks
- * both.
+ * `store/session.ts` applies these functions between a read and a compare-and-swap. A store with a fast path,
+ * such as a Lua script or a single SQL statement, repeats the rules in its own language. The conformance
+ * suite checks both.
  *
- * The lock is that of single-instance Redlock (Sanfilippo, "Distributed Locks with Redis"): a unique owner, an
- * expiry, and an owner check on release. The counter plays the role of Chubby's lock generation number (Burrows
- * 2006).
+ * The lock is that of single-instance Redlock (Sanfilippo, "Distributed Locks with Redis"): a unique owner,
+ * an expiry, and an owner check on release. The counter plays the role of Chubby's lock generation number
+ * (Burrows 2006).
  */
 import {
   reservedForNext,
@@ -46,15 +46,17 @@ export interface LockRecord {
 
 /** Time and settings of one operation. */
 export interface RecordContext {
-  /** Must be read after the client sent its request, or the lock could expire before the client's lease does. */
+  /**
+   * Must be read after the client sent its request, or the lock could expire before the client's lease does.
+   */
   readonly now: ClockReading;
   readonly retentionMs: number;
   /** A lower bound of the wall clock that tokens follow, at `now`. */
   readonly wallMs: number;
   /**
-   * The most time that a lock can have left, in addition to the TTL that the owner of a long lock states. A later expiry
-   * was written before the clock was set back. If the clock went back by a day, a dead holder would otherwise block the
-   * key for a day. Omitted for monotonic clocks.
+   * The most time that a lock can have left, in addition to the TTL that the owner of a long lock states. A
+   * later expiry was written before the clock was set back. If the clock went back by a day, a dead holder
+   * would otherwise block the key for a day. Omitted for monotonic clocks.
    */
   readonly maxLockMs?: number | undefined;
 }
@@ -77,7 +79,10 @@ export type AcquireAnswer =
       readonly reserved?: true;
       /** Identifies the holder's lock on this backend. Waiters poll less often while it stays the same. */
       readonly holderFence?: bigint;
-      /** The holder's `longTtlMsOf`. If a fast path omits it, every refusal by a long lock takes the slow path too. */
+      /**
+       * The holder's `longTtlMsOf`. If a fast path omits it, every refusal by a long lock takes the slow path
+       * too.
+       */
       readonly longTtlMs?: number;
     }
   | { readonly kind: "counter-full" };
@@ -86,8 +91,8 @@ export type AcquireAnswer =
 export const EMPTY_RECORD: LockRecord = { lock: undefined, counter: 0n, retainUntil: 0, queue: undefined };
 
 /**
- * The record as of `now`, with the lock removed if it has expired, and the counter removed if its retention period has
- * ended.
+ * The record as of `now`, with the lock removed if it has expired, and the counter removed if its retention
+ * period has ended.
  */
 export function withoutExpired(record: LockRecord | undefined, { atLeastMs }: ClockReading): LockRecord {
   if (record === undefined) return EMPTY_RECORD;
@@ -104,8 +109,8 @@ export function isExpired(record: LockRecord, now: ClockReading): boolean {
 export interface AcquireRequest {
   readonly key: string;
   /**
-   * See `owner.ts`. At most 235 printable ASCII characters, without spaces or "|". Backends store and compare all of
-   * it.
+   * See `owner.ts`. At most 235 printable ASCII characters, without spaces or "|". Backends store and compare
+   * all of it.
    */
   readonly owner: string;
   readonly ttlMs: number;
@@ -116,8 +121,8 @@ export interface AcquireRequest {
 }
 
 /**
- * Grants the lock to `owner`, unless another owner holds it or the key is reserved for another waiter. The caller
- * has already clamped the proposal.
+ * Grants the lock to `owner`, unless another owner holds it or the key is reserved for another waiter. The
+ * caller has already clamped the proposal.
  */
 export function acquireKey(
   record: LockRecord | undefined,
@@ -179,9 +184,9 @@ export interface ExtendRequest {
   /** The counter is raised to at least this token. */
   readonly token: bigint;
   /**
-   * Restricts the request to the grant with this fence. A duplicated acquire can recreate an expired lock for the same
-   * owner, after another attempt has been granted the key in between. Raising the counter under that second lock could
-   * give both attempts the same token.
+   * Restricts the request to the grant with this fence. A duplicated acquire can recreate an expired lock for
+   * the same owner, after another attempt has been granted the key in between. Raising the counter under that
+   * second lock could give both attempts the same token.
    */
   readonly fence?: bigint | undefined;
   /** Allows the backend to recreate a missing lock. See `mayHeal` in `extension.ts`. */
@@ -189,8 +194,8 @@ export interface ExtendRequest {
 }
 
 /**
- * Moves the expiry forward and raises the counter to at least `token`. The expiry never moves back, or a delayed
- * request with a short TTL could cut off a lease that has since been extended for longer.
+ * Moves the expiry forward and raises the counter to at least `token`. The expiry never moves back, or a
+ * delayed request with a short TTL could cut off a lease that has since been extended for longer.
  */
 export function extendKey(
   record: LockRecord | undefined,
@@ -212,11 +217,13 @@ export function extendKey(
     return { answer: "extended", next: written({ lock: longer, counter, queue }, context) };
   }
 
-  // A reservation doesn't stop this. Suppose the holder has A and B, and A dies. The waiters keep taking C's vote and giving it
-  // back, so C is nearly always reserved for one of them. The holder needs C to keep its lease.
+  // A reservation doesn't stop this. Suppose the holder has A and B, and A dies. The waiters keep taking C's
+  // vote and giving it back, so C is nearly always reserved for one of them. The holder needs C to keep its
+  // lease.
   const mayRecreate = request.mayHeal && lock === undefined;
-  // A quarantined backend never answers "not-owner". It may have lost this lock and granted the key to another
-  // attempt before the loss was noticed. That says nothing about the lease, and must not count towards revoking it.
+  // A quarantined backend never answers "not-owner". It may have lost this lock and granted the key to
+  // another attempt before the loss was noticed. That says nothing about the lease, and must not count
+  // towards revoking it.
   if (request.quarantined && !(mayRecreate && request.mayRestoreLocks === true)) {
     return { answer: "quarantined", next: undefined };
   }
@@ -239,20 +246,24 @@ export function releaseKey(
   const { lock, counter, queue: before } = withoutExpired(record, context.now);
   if (lock?.owner !== owner) return { answer: "not-owner", next: undefined };
 
-  // The queue may briefly exceed its limit, since the first waiter is about to leave it. Dropping this ticket from
-  // a full queue could make this backend choose a different waiter than the others do.
+  // The queue may briefly exceed its limit, since the first waiter is about to leave it. Dropping this ticket
+  // from a full queue could make this backend choose a different waiter than the others do.
   const queue = ticket === undefined ? before : withTicket(before, ticket, context.now, MAX_QUEUE + 1);
   return { answer: "released", next: freed({ counter, queue }, context) };
 }
 
-/** Removes the lock, regardless of its owner. The counter stays, so the next holder still gets a higher token. */
+/**
+ * Removes the lock, regardless of its owner. The counter stays, so the next holder still gets a higher token.
+ */
 export function forceReleaseKey(record: LockRecord | undefined, context: RecordContext): Step<boolean> {
   const { lock, counter, queue } = withoutExpired(record, context.now);
   if (lock === undefined) return { answer: false, next: undefined };
   return { answer: true, next: freed({ counter, queue }, context) };
 }
 
-/** Removes a ticket from the queue. If the key was reserved for it, the reservation passes to the next waiter. */
+/**
+ * Removes a ticket from the queue. If the key was reserved for it, the reservation passes to the next waiter.
+ */
 export function leaveKey(
   record: LockRecord | undefined,
   id: string,
@@ -287,9 +298,9 @@ function freed(
 }
 
 /**
- * Restarts the retention period, which counts from the lock's expiry. Suppose it counted from the write, and the holder
- * of a lock that is longer than the retention crashed. The counter would disappear with the lock, or even before it, and
- * nothing would keep the next token above the last one if a clock was set back.
+ * Restarts the retention period, which counts from the lock's expiry. Suppose it counted from the write, and
+ * the holder of a lock that is longer than the retention crashed. The counter would disappear with the lock,
+ * or even before it, and nothing would keep the next token above the last one if a clock was set back.
  *
  * The fields are listed because spreading the record takes ten times as long.
  */

@@ -1,6 +1,7 @@
 /**
- * Answers "is it locked?" from the records of one key. It is a quorum read: a valid lease is on a quorum of the servers,
- * so any other quorum includes a server that either has its lock, or is quarantined for having lost it.
+ * Answers "is it locked?" from the records of one key. It is a quorum read: a valid lease is on a quorum of
+ * the servers, so any other quorum includes a server that either has its lock, or is quarantined for having
+ * lost it.
  */
 import { keyStatus, type KeySighting } from "./key-status.js";
 import { isEnough, type QuorumRule } from "./quorum.js";
@@ -9,7 +10,9 @@ interface FoundHolder {
   readonly owner: string;
   /** See `KeyStatus.token`. */
   readonly token: bigint | undefined;
-  /** The token, or else the fence of one of the owner's locks. Both follow the clock at the time of the grant. */
+  /**
+   * The token, or else the fence of one of the owner's locks. Both follow the clock at the time of the grant.
+   */
   readonly fence: bigint;
   readonly remainingMs: number;
 }
@@ -40,11 +43,12 @@ export function lockVerdict(seen: readonly KeySighting[], rule: QuorumRule): Loc
   if (state === "held" && holder !== undefined && remainingMs !== undefined)
     return { kind: "held", holder: { ...holder, remainingMs } };
 
-  // Suppose a lease is on A and B, and A restarts empty. If A counted, it would form a quorum with C that has no lock.
+  // Suppose a lease is on A and B, and A restarts empty. If A counted, it would form a quorum with C that has
+  // no lock.
   const isReliable = (each: KeySighting): boolean => each.kind !== "fault" && !each.doubtful;
   if (!isEnough(rule, seen.slice(0, rule.isSpare.length), isReliable)) return { kind: "unknown" };
 
-  // Suppose only A has a lock, and C is down. That may be an orphan, or a lease that A and C have granted. In both cases,
-  // nobody else can get the key.
+  // Suppose only A has a lock, and C is down. That may be an orphan, or a lease that A and C have granted. In
+  // both cases, nobody else can get the key.
   return holder === undefined ? { kind: "free" } : { kind: "presumed", holders };
 }

@@ -1,15 +1,18 @@
 /**
- * What one client knows about its endpoints, and which membership it follows as a result. All functions are pure;
- * {@link observe} returns the next view.
+ * What one client knows about its endpoints, and which membership it follows as a result. All functions are
+ * pure; {@link observe} returns the next view.
  *
- * A deployment is a group of servers with one membership, and the clients that follow it. `membership.ts` has the
- * rules within one deployment, which follow Raft's membership changes (Ongaro 2014, chapter 4). This file has the
- * rules between deployments. They are needed because nobody configures a cluster id, as one does for etcd: any
- * client that finds all of its endpoints empty bootstraps a deployment.
+ * A deployment is a group of servers with one membership, and the clients that follow it. `membership.ts` has
+ * the rules within one deployment, which follow Raft's membership changes (Ongaro 2014, chapter 4). This file
+ * has the rules between deployments. They are needed because nobody configures a cluster id, as one does for
+ * etcd: any client that finds all of its endpoints empty bootstraps a deployment.
  *
- * 1. Pause. An empty endpoint proves nothing until it has been empty for the bootstrap pause ({@link isWiped}).
- * 2. Join. A client joins a deployment only if no other one can hold a lock on its endpoints ({@link standingOf}).
- * 3. Pin. It then stays with that deployment until the deployment has ended ({@link mayPin}, {@link hasEnded}).
+ * 1. Pause. An empty endpoint proves nothing until it has been empty for the bootstrap pause
+ *    ({@link isWiped}).
+ * 2. Join. A client joins a deployment only if no other one can hold a lock on its endpoints
+ *    ({@link standingOf}).
+ * 3. Pin. It then stays with that deployment until the deployment has ended ({@link mayPin},
+ *    {@link hasEnded}).
  * 4. Repair. An empty or foreign member has no vote, and gets the membership installed
  *    ({@link membershipToInstall}).
  *
@@ -45,7 +48,10 @@ export interface Reply {
   readonly stored: StoredMembership | undefined;
   /** When the first request that got this reply was sent. */
   readonly firstAskedAt: Instant;
-  /** When the latest one was sent. The locker updates it in place for a voter, since every request confirms it. */
+  /**
+   * When the latest one was sent. The locker updates it in place for a voter, since every request confirms
+   * it.
+   */
   askedAt: Instant;
   /** When it first arrived. */
   readonly receivedAt: Instant;
@@ -115,7 +121,10 @@ export function observe(view: View, index: number, event: Reply | "failed", hold
   return { endpoints, membership, isPinned: (stays && view.isPinned) || mayPin(membership, endpoints) };
 }
 
-/** The invariant that a view breaks, or the step that led to it, if there is one. The locker checks every step. */
+/**
+ * The invariant that a view breaks, or the step that led to it, if there is one. The locker checks every
+ * step.
+ */
 export function brokenInvariantOf(before: View, view: View, holdsLease: boolean): string | undefined {
   const { membership, endpoints, isPinned } = view;
 
@@ -145,11 +154,13 @@ export function brokenInvariantOf(before: View, view: View, holdsLease: boolean)
 // Rule 1: pause
 
 /**
- * True for a server that has been empty for less than the bootstrap pause. It may be new, or may just have lost its data.
+ * True for a server that has been empty for less than the bootstrap pause. It may be new, or may just have
+ * lost its data.
  *
- * Suppose A is the only member and restarts under a lease, and B was once bootstrapped on its own. To a new client
- * with A and B, A looks unused, so the client would join B's deployment and get the same lock. The holder installs the
- * membership on A again in less than the pause, and then the new client sees both deployments.
+ * Suppose A is the only member and restarts under a lease, and B was once bootstrapped on its own. To a new
+ * client with A and B, A looks unused, so the client would join B's deployment and get the same lock. The
+ * holder installs the membership on A again in less than the pause, and then the new client sees both
+ * deployments.
  */
 export function isWiped({ reply }: EndpointState): boolean {
   return reply !== undefined && reply.stored === undefined && reply.askedAt < reply.pauseEndsAt;
@@ -166,7 +177,9 @@ export function awaitsPause(view: View, holdsLease: boolean): boolean {
   return later.membership?.deploymentId !== view.membership?.deploymentId || mayLock(later) !== mayLock(view);
 }
 
-/** The view that the client will have after the pause, if every endpoint then gives the same reply as before. */
+/**
+ * The view that the client will have after the pause, if every endpoint then gives the same reply as before.
+ */
 export function afterAskingAgain(view: View, holdsLease: boolean): View {
   const askedAt = instant(Infinity);
   return view.endpoints.reduce(
@@ -183,8 +196,9 @@ export function mayLock({ membership, endpoints, isPinned }: View): boolean {
 }
 
 /**
- * Suppose A is in use, and someone has bootstrapped B and C as a test. A new client with A, B and C hears from B and C
- * first, which are a quorum of their own deployment. If it locked there at once, it could get a key that is held on A.
+ * Suppose A is in use, and someone has bootstrapped B and C as a test. A new client with A, B and C hears
+ * from B and C first, which are a quorum of their own deployment. If it locked there at once, it could get a
+ * key that is held on A.
  */
 function mayJoin(membership: Membership, endpoints: Endpoints): boolean {
   const isBlocked = endpoints.some((each) => isObstacle(standingOf(membership, each, endpoints)));
@@ -193,7 +207,8 @@ function mayJoin(membership: Membership, endpoints: Endpoints): boolean {
 
 function isObstacle(standing: Standing): boolean {
   switch (standing) {
-    // A member can't block joining. Attempts look for its locks, whichever deployment it stores (the fifth rule).
+    // A member can't block joining. Attempts look for its locks, whichever deployment it stores (the fifth
+    // rule).
     case "member":
     case "presumed-member":
     case "removed":
@@ -224,9 +239,9 @@ export function standingOf(membership: Membership, endpoint: EndpointState, endp
 /**
  * True if another endpoint has reported this one's id since it was last asked.
  *
- * Suppose A and B belong to different deployments, so a client with both is refused. They swap addresses, and only B
- * replies again. If its old reply still stood for the other address, the client would see B's deployment everywhere, and
- * get a key that is held on A.
+ * Suppose A and B belong to different deployments, so a client with both is refused. They swap addresses, and
+ * only B replies again. If its old reply still stood for the other address, the client would see B's
+ * deployment everywhere, and get a key that is held on A.
  */
 function mayHaveMovedAway(membership: Membership, endpoint: EndpointState, endpoints: Endpoints): boolean {
   const id = storedIdIn(membership, endpoint);
@@ -248,21 +263,21 @@ function formerIdAt(membership: Membership, { addressId }: EndpointState): strin
 }
 
 /**
- * A client that knows A, B and C by other addresses learns their member ids from their replies. If C is down, the
- * client can't recognize its endpoint, and waiting for it would let one dead server of three stop every new
- * process. So silent endpoints are presumed to be members if the membership has that many members that no endpoint
- * accounts for.
+ * A client that knows A, B and C by other addresses learns their member ids from their replies. If C is down,
+ * the client can't recognize its endpoint, and waiting for it would let one dead server of three stop every
+ * new process. So silent endpoints are presumed to be members if the membership has that many members that no
+ * endpoint accounts for.
  *
- * The presumption is wrong for a client that lists A, B and X, where X is silent and serves another deployment. No
- * client can distinguish the two situations. Clients with that same list still exclude each other, because each needs a
- * majority of it.
+ * The presumption is wrong for a client that lists A, B and X, where X is silent and serves another
+ * deployment. No client can distinguish the two situations. Clients with that same list still exclude each
+ * other, because each needs a majority of it.
  */
 function maySilentOnesBeMembers(membership: Membership, endpoints: Endpoints): boolean {
   const others = endpoints.filter((each) => !isMember(membership, each, endpoints));
   const silent = others.filter((each) => each.reply === undefined && !wasRemoved(membership, each));
 
-  // The members of the previous membership count too. Otherwise, removing the dead C would permanently stop a client
-  // that lists C under another address.
+  // The members of the previous membership count too. Otherwise, removing the dead C would permanently stop a
+  // client that lists C under another address.
   const recent = new Set([...membership.ids, ...(membership.previous.at(-1) ?? [])]);
   for (const each of endpoints) {
     const id = idIn(membership, each, endpoints);
@@ -285,9 +300,9 @@ export function isForeign(membership: Membership, { reply }: EndpointState, endp
 /**
  * An endpoint only counts as unused if it was asked after the client had heard of the deployment.
  *
- * Suppose two clients list A and B, and both servers are bootstrapped separately while requests are under way. One client
- * finds A empty and then B in use, and the other finds B empty and then A in use. Each would join a different
- * deployment. If each asks the empty server again, at least one of them sees both.
+ * Suppose two clients list A and B, and both servers are bootstrapped separately while requests are under
+ * way. One client finds A empty and then B in use, and the other finds B empty and then A in use. Each would
+ * join a different deployment. If each asks the empty server again, at least one of them sees both.
  */
 function isStale({ deploymentId }: Membership, reply: Reply, endpoints: Endpoints): boolean {
   if (reply.stored?.deploymentId === deploymentId) return false;
@@ -314,8 +329,8 @@ function bestCandidate(current: Membership | undefined, endpoints: Endpoints): M
 // Rule 3: pin
 
 /**
- * Without the pin, someone who tries out B alone would stop every client of A that also lists B. But joining must
- * not become final on a guess, or a wrong guess would be a split brain for as long as the process lives.
+ * Without the pin, someone who tries out B alone would stop every client of A that also lists B. But joining
+ * must not become final on a guess, or a wrong guess would be a split brain for as long as the process lives.
  */
 function mayPin(membership: Membership, endpoints: Endpoints): boolean {
   const isSettled = (endpoint: EndpointState): boolean => {
@@ -337,9 +352,10 @@ function hasEnded(membership: Membership, endpoints: Endpoints, holdsLease: bool
 /**
  * True if other deployments have so many of its members that no quorum is left.
  *
- * A failed bootstrap takes no server from a deployment that was in use. Suppose A, B and C are wiped under a lease. The
- * holder repairs A, while a new client bootstraps B and C. That bootstrap can never complete without A. If it still
- * counted, each deployment would have ended the other, and no client would follow or repair either of them.
+ * A failed bootstrap takes no server from a deployment that was in use. Suppose A, B and C are wiped under a
+ * lease. The holder repairs A, while a new client bootstraps B and C. That bootstrap can never complete
+ * without A. If it still counted, each deployment would have ended the other, and no client would follow or
+ * repair either of them.
  */
 export function isAbandoned(membership: Membership, endpoints: Endpoints): boolean {
   const isTaken = ({ reply }: EndpointState): boolean =>
@@ -349,7 +365,10 @@ export function isAbandoned(membership: Membership, endpoints: Endpoints): boole
   return lacksQuorumWithout(membership, endpoints, isTaken);
 }
 
-/** True for a bootstrap that is not known to have completed, and has lost one of its servers to another deployment. */
+/**
+ * True for a bootstrap that is not known to have completed, and has lost one of its servers to another
+ * deployment.
+ */
 function isFailedBootstrap(stored: Membership, endpoints: Endpoints): boolean {
   return !isBootstrapped(newestOf(stored, endpoints)) && isAbandoned(stored, endpoints);
 }
@@ -374,9 +393,9 @@ function lacksQuorumWithout(
 // Rule 4: repair
 
 /**
- * What the client should write to endpoint number `index`; undefined if nothing is needed, or if the client has no
- * right to. Suppose A restarts empty, and a client that lists only A bootstraps it. If nobody reclaimed A, locks would
- * stop when B dies later, although A and C are running.
+ * What the client should write to endpoint number `index`; undefined if nothing is needed, or if the client
+ * has no right to. Suppose A restarts empty, and a client that lists only A bootstraps it. If nobody
+ * reclaimed A, locks would stop when B dies later, although A and C are running.
  */
 export function membershipToInstall(
   view: View,
@@ -405,9 +424,9 @@ export function membershipToInstall(
 /**
  * True if our non-members alone are a quorum of a deployment that may reclaim this server.
  *
- * Suppose A is the only member, B and C are spares, and A restarts while a holder is cut off. Another client bootstraps all
- * three. Then A restarts again, and the holder comes back. If it repaired A, it could renew its lease there for longer than
- * the startup wait of B and C, which are a quorum without A.
+ * Suppose A is the only member, B and C are spares, and A restarts while a holder is cut off. Another client
+ * bootstraps all three. Then A restarts again, and the holder comes back. If it repaired A, it could renew
+ * its lease there for longer than the startup wait of B and C, which are a quorum without A.
  */
 function isClaimedBySpares(membership: Membership, endpoint: EndpointState, endpoints: Endpoints): boolean {
   const spares = endpoints.filter((each) => !isMember(membership, each, endpoints));
@@ -439,8 +458,9 @@ export function isOutdated(membership: Membership, endpoint: EndpointState, endp
 }
 
 /**
- * True if the server stores another deployment, which has been abandoned. No client follows that deployment, so none
- * would ever repair the server. If it is one of our members, we take it back, however the two deployments rank.
+ * True if the server stores another deployment, which has been abandoned. No client follows that deployment,
+ * so none would ever repair the server. If it is one of our members, we take it back, however the two
+ * deployments rank.
  */
 export function isLeftover(membership: Membership, { reply }: EndpointState, endpoints: Endpoints): boolean {
   const stored = reply?.stored;
@@ -455,8 +475,8 @@ export function hasQuorum(membership: Membership, endpoints: Endpoints): boolean
 // Endpoints and members
 
 /**
- * True if the endpoint has replied, is no member, and doesn't keep the client from joining. It then only matters for the
- * majority of the list (`QuorumRule` in `quorum.ts`).
+ * True if the endpoint has replied, is no member, and doesn't keep the client from joining. It then only
+ * matters for the majority of the list (`QuorumRule` in `quorum.ts`).
  */
 export function isKnownSpare({ membership, endpoints, isPinned }: View, endpoint: EndpointState): boolean {
   if (membership === undefined || !isBootstrapped(membership) || endpoint.reply === undefined) return false;
@@ -465,8 +485,9 @@ export function isKnownSpare({ membership, endpoints, isPinned }: View, endpoint
 }
 
 /**
- * The indexes of the endpoints that are known not to be members, if the endpoint list is certain to differ from the
- * membership. Otherwise undefined. An endpoint that is silent or wiped may be a member under an alias.
+ * The indexes of the endpoints that are known not to be members, if the endpoint list is certain to differ
+ * from the membership. Otherwise undefined. An endpoint that is silent or wiped may be a member under an
+ * alias.
  */
 export function listMismatchOf({ membership, endpoints }: View): readonly number[] | undefined {
   if (membership === undefined || !isBootstrapped(membership)) return undefined;
@@ -482,8 +503,8 @@ export function listMismatchOf({ membership, endpoints }: View): readonly number
 }
 
 /**
- * True for a member that the membership expects at another address. If it restarts empty, a new client can't repair it.
- * That doesn't matter for the only member, which would be bootstrapped again.
+ * True for a member that the membership expects at another address. If it restarts empty, a new client can't
+ * repair it. That doesn't matter for the only member, which would be bootstrapped again.
  */
 export function hasMoved(membership: Membership, endpoint: EndpointState, endpoints: Endpoints): boolean {
   // An address change is the only way to become a twin.
@@ -493,7 +514,10 @@ export function hasMoved(membership: Membership, endpoint: EndpointState, endpoi
   return membership.ids.includes(id) && addressOf(membership, id) !== endpoint.addressId;
 }
 
-/** True for an empty server that is neither a known member nor a removed one. It may be a member that has moved. */
+/**
+ * True for an empty server that is neither a known member nor a removed one. It may be a member that has
+ * moved.
+ */
 export function isUnrecognized(
   membership: Membership,
   endpoint: EndpointState,
@@ -517,10 +541,10 @@ export function hasVote(membership: Membership, endpoint: EndpointState, endpoin
 /**
  * True if another endpoint reports the same member id, and has the better claim to it. A twin has no vote.
  *
- * Suppose the members are A, B and C, and an empty server X takes over A's address. A client that can't reach A at its
- * new address takes X for A, and installs the membership on it. Now four servers vote, and two votes are a quorum: A and
- * B could grant a lock that X and C grant too. So clients that reach both count only one of them, and the same one.
- * `change-servers` then gives the twin another id.
+ * Suppose the members are A, B and C, and an empty server X takes over A's address. A client that can't reach
+ * A at its new address takes X for A, and installs the membership on it. Now four servers vote, and two votes
+ * are a quorum: A and B could grant a lock that X and C grant too. So clients that reach both count only one
+ * of them, and the same one. `change-servers` then gives the twin another id.
  */
 export function isTwin(membership: Membership, endpoint: EndpointState, endpoints: Endpoints): boolean {
   const id = storedIdIn(membership, endpoint);
@@ -536,10 +560,10 @@ export function isTwin(membership: Membership, endpoint: EndpointState, endpoint
 }
 
 /**
- * The id of an endpoint in a deployment. A server that stores the deployment reports its id. Any other server is taken
- * for the member that it was before, or for the member that is expected at its address, unless a second endpoint has
- * reported that id. Otherwise the membership could be installed on both, and one member would vote twice. A server that
- * is no member gets a placeholder.
+ * The id of an endpoint in a deployment. A server that stores the deployment reports its id. Any other server
+ * is taken for the member that it was before, or for the member that is expected at its address, unless a
+ * second endpoint has reported that id. Otherwise the membership could be installed on both, and one member
+ * would vote twice. A server that is no member gets a placeholder.
  */
 export function idIn(membership: Membership, endpoint: EndpointState, endpoints: Endpoints): string {
   const stored = storedIdIn(membership, endpoint);
@@ -558,9 +582,10 @@ function storedIdIn({ deploymentId }: Membership, { reply }: EndpointState): str
 }
 
 /**
- * The member that an endpoint was when it last reported an id. That says nothing once `change-servers` has removed the
- * member, or has recorded another address for it. Suppose A is replaced by a new server at the same address, and A's host
- * comes back empty under an alias. A client that went by A's old address would give it the new server's id.
+ * The member that an endpoint was when it last reported an id. That says nothing once `change-servers` has
+ * removed the member, or has recorded another address for it. Suppose A is replaced by a new server at the
+ * same address, and A's host comes back empty under an alias. A client that went by A's old address would
+ * give it the new server's id.
  */
 function rememberedIdIn(membership: Membership, { reported }: EndpointState): string | undefined {
   if (reported === undefined || formerIds(membership).includes(reported.id)) return undefined;
@@ -585,8 +610,9 @@ export function endpointAt({ endpoints }: View, index: number): EndpointState {
 }
 
 /**
- * An id from another deployment is better than none, unless a second endpoint has it. If the client comes to follow that deployment after the server has
- * lost its data, it must still be able to recognize and repair the server.
+ * An id from another deployment is better than none, unless a second endpoint has it. If the client comes to
+ * follow that deployment after the server has lost its data, it must still be able to recognize and repair
+ * the server.
  */
 function withReportedId(
   { deploymentId }: Membership,
@@ -603,8 +629,9 @@ function withReportedId(
 }
 
 /**
- * An endpoint forgets its id once the member has turned up at another one. Otherwise, if that member then restarted empty,
- * a lease holder would remember it at two addresses and repair neither, and a new client would bootstrap both servers.
+ * An endpoint forgets its id once the member has turned up at another one. Otherwise, if that member then
+ * restarted empty, a lease holder would remember it at two addresses and repair neither, and a new client
+ * would bootstrap both servers.
  */
 function withoutLostId(membership: Membership, endpoint: EndpointState, endpoints: Endpoints): EndpointState {
   const id =
@@ -613,7 +640,8 @@ function withoutLostId(membership: Membership, endpoint: EndpointState, endpoint
   if (isElsewhere) return { ...endpoint, reported: undefined };
   if (!mayHaveMovedAway(membership, endpoint, endpoints)) return endpoint;
 
-  // No new reply will correct the old one, which would otherwise claim the id again as soon as the member is empty.
+  // No new reply will correct the old one, which would otherwise claim the id again as soon as the member is
+  // empty.
   return { ...endpoint, reported: undefined, reply: endpoint.hasFailed ? undefined : endpoint.reply };
 }
 

@@ -1,13 +1,14 @@
 /**
  * The metadata record: what a backend stores about itself. Every store keeps it in the same text format.
  *
- * The record is how a client notices that a server has lost data. Suppose A and B grant a lock, and B restarts
- * empty. B and C could then grant the same key to a second client. So a server whose record is missing, or was
- * written by an earlier incarnation, is quarantined: it grants no new locks until every lock that it may have lost
- * has expired. It may still confirm the extension of an existing lease ({@link mayRestoreLocks}).
+ * The record is how a client notices that a server has lost data. Suppose A and B grant a lock, and B
+ * restarts empty. B and C could then grant the same key to a second client. So a server whose record is
+ * missing, or was written by an earlier incarnation, is quarantined: it grants no new locks until every lock
+ * that it may have lost has expired. It may still confirm the extension of an existing lease
+ * ({@link mayRestoreLocks}).
  *
- * This is the "delayed restart" of Redlock (Sanfilippo, "Distributed Locks with Redis"), enforced by the clients
- * instead of by the operator. Incarnations are borrowed from SWIM (Das, Gupta and Motivala, 2002).
+ * This is the "delayed restart" of Redlock (Sanfilippo, "Distributed Locks with Redis"), enforced by the
+ * clients instead of by the operator. Incarnations are borrowed from SWIM (Das, Gupta and Motivala, 2002).
  */
 import {
   afterInstall,
@@ -23,30 +24,37 @@ export type Durability = "volatile" | "durable" | "off";
 
 export interface Metadata {
   /**
-   * All clients must agree on this, because the length of a quarantine depends on it. A client with a smaller value
-   * would end a quarantine while another client's lost lock is still in use.
+   * All clients must agree on this, because the length of a quarantine depends on it. A client with a smaller
+   * value would end a quarantine while another client's lost lock is still in use.
    */
   readonly maxValidityMs: number;
-  /** Identifies one lifetime of the server's data: durability, origin, loss count and a random id, joined by dots. */
+  /**
+   * Identifies one lifetime of the server's data: durability, origin, loss count and a random id, joined by
+   * dots.
+   */
   readonly incarnation: string;
   /** When the quarantine ends, in milliseconds on the backend's clock. 0 if there is none. */
   readonly quarantinedUntil: number;
   /**
-   * The length that the latest quarantine was given. Clients infer its age from this and from what is left of it. They
-   * can't use their own length, which depends on their `clockSkewMs` and `driftPpm`: a client that expects three seconds
-   * more would take a new quarantine for three seconds old, and restore its locks at once ({@link mayRestoreLocks}).
+   * The length that the latest quarantine was given. Clients infer its age from this and from what is left of
+   * it. They can't use their own length, which depends on their `clockSkewMs` and `driftPpm`: a client that
+   * expects three seconds more would take a new quarantine for three seconds old, and restore its locks at
+   * once ({@link mayRestoreLocks}).
    */
   readonly quarantineMs?: number | undefined;
   /**
-   * The id of the deployment that the server stored when its latest quarantine began, if any. It tells that deployment
-   * that the locks on the server are its own (`split-brain.ts`).
+   * The id of the deployment that the server stored when its latest quarantine began, if any. It tells that
+   * deployment that the locks on the server are its own (`split-brain.ts`).
    */
   readonly deploymentBefore?: string | undefined;
-  /** A client bootstrapped the server and left its first quarantine running: the startup wait, which `init` may skip. */
+  /**
+   * A client bootstrapped the server and left its first quarantine running: the startup wait, which `init`
+   * may skip.
+   */
   readonly isStartup?: true | undefined;
   /**
-   * The membership, in the format of `membership.ts`. Undefined until a client installs one, and {@link WAS_IN_USE}
-   * after a manual quarantine.
+   * The membership, in the format of `membership.ts`. Undefined until a client installs one, and
+   * {@link WAS_IN_USE} after a manual quarantine.
    */
   readonly membership: string | undefined;
   /** A reconfiguration step that is prepared but not yet in effect. See `reconfiguration.ts`. */
@@ -54,20 +62,22 @@ export interface Metadata {
   /** The highest ballot of any command that changes the membership, or 0. */
   readonly ballot: bigint;
   /**
-   * Since this time, the server has lost no data, and every quorum that recorded a job run overlaps the current
-   * quorums. It turns "no record" into "has not run" (`last-run.ts`). In milliseconds of the server's wall clock, or
-   * of a client's if the server has none. It is 0 if the server has never lost data or changed its membership.
+   * Since this time, the server has lost no data, and every quorum that recorded a job run overlaps the
+   * current quorums. It turns "no record" into "has not run" (`last-run.ts`). In milliseconds of the server's
+   * wall clock, or of a client's if the server has none. It is 0 if the server has never lost data or changed
+   * its membership.
    *
-   * The time of data loss is that of the first request after it, never derived from uptime. A server started from a
-   * copy may have run next to the original for days before clients were switched over to it.
+   * The time of data loss is that of the first request after it, never derived from uptime. A server started
+   * from a copy may have run next to the original for days before clients were switched over to it.
    */
   readonly since: number;
   /**
-   * The fields that a newer version has appended, as they are stored. We write them back unchanged, even into a new
-   * incarnation. Otherwise every old client in a rolling upgrade would erase them. Only a manual quarantine drops them.
+   * The fields that a newer version has appended, as they are stored. We write them back unchanged, even into
+   * a new incarnation. Otherwise every old client in a rolling upgrade would erase them. Only a manual
+   * quarantine drops them.
    *
-   * So a version may append a field if older clients can safely ignore it, and if it copes with a record that lacks the
-   * field. Any other change needs a new format version, which stops older clients.
+   * So a version may append a field if older clients can safely ignore it, and if it copes with a record that
+   * lacks the field. Any other change needs a new format version, which stops older clients.
    */
   readonly newerFields?: string | undefined;
 }
@@ -76,11 +86,16 @@ export interface Metadata {
 export interface MetadataExpectation {
   readonly maxValidityMs: number;
   readonly durability: Durability;
-  /** Identifies the server process or the data set, if the store reports one. A change means data loss. No spaces. */
+  /**
+   * Identifies the server process or the data set, if the store reports one. A change means data loss. No
+   * spaces.
+   */
   readonly origin: string;
   /** An earlier origin, all of whose acknowledged writes this server has. */
   readonly predecessor?: string | undefined;
-  /** Counts partial data losses, such as evictions. Undefined if the store has none, or doesn't report them. */
+  /**
+   * Counts partial data losses, such as evictions. Undefined if the store has none, or doesn't report them.
+   */
   readonly losses?: number | undefined;
   /** True if some of the `losses` are evictions. */
   readonly hasEvicted?: boolean | undefined;
@@ -105,8 +120,8 @@ const TEXT =
   /^ql1 (\S+) (\d+) (\d+) (\S+) (\S+) (\d+) (\d+)(?: length=(\d+))?(?: before=(\S+))?( startup)?(?: (\S+(?: \S+)*))?$/;
 const NOTHING = "-";
 /**
- * Replaces the membership after a manual quarantine, so that clients don't take the server for new and bootstrap
- * it.
+ * Replaces the membership after a manual quarantine, so that clients don't take the server for new and
+ * bootstrap it.
  */
 const WAS_IN_USE = "?";
 
@@ -148,11 +163,11 @@ export function parseMetadata(text: string): Metadata | undefined {
 }
 
 /**
- * True if the text is a metadata record that only a newer version of quorum-lock can read: it has a higher format version,
- * or a durability, a membership or a pending step that this version would never write.
+ * True if the text is a metadata record that only a newer version of quorum-lock can read: it has a higher
+ * format version, or a durability, a membership or a pending step that this version would never write.
  *
- * Suppose newer clients hold a lock on B and C, and we can't parse the membership on A. If A counted as empty, a client that
- * only lists A would bootstrap it, and lock the same key there.
+ * Suppose newer clients hold a lock on B and C, and we can't parse the membership on A. If A counted as
+ * empty, a client that only lists A would bootstrap it, and lock the same key there.
  */
 export function hasNewerFormat(text: string): boolean {
   const metadata = parseMetadata(text);
@@ -185,16 +200,17 @@ export function durabilityOf({ incarnation }: Metadata): Durability | undefined 
 const DURABILITIES: readonly Durability[] = ["volatile", "durable", "off"];
 
 /**
- * The record that the server should have now. That is `found` if the server has lost nothing since it was written.
- * Otherwise it is a new incarnation, which keeps the membership of `found`, and is quarantined unless `found` is from
- * its predecessor.
+ * The record that the server should have now. That is `found` if the server has lost nothing since it was
+ * written. Otherwise it is a new incarnation, which keeps the membership of `found`, and is quarantined
+ * unless `found` is from its predecessor.
  *
- * Any eviction may have removed a lock, so each one starts a new incarnation. But a store that evicts constantly
- * would then get a new record with every request. So an eviction in the first half of a quarantine is only recorded
- * in the second half. That is safe, because the server grants no new locks in between.
+ * Any eviction may have removed a lock, so each one starts a new incarnation. But a store that evicts
+ * constantly would then get a new record with every request. So an eviction in the first half of a quarantine
+ * is only recorded in the second half. That is safe, because the server grants no new locks in between.
  *
- * Other losses are recorded at once, because their sign may not last. MySQL reports one while it doesn't flush its
- * commits. If it then crashed and came back with flushing on, nothing would show that an extension had been lost.
+ * Other losses are recorded at once, because their sign may not last. MySQL reports one while it doesn't
+ * flush its commits. If it then crashed and came back with flushing on, nothing would show that an extension
+ * had been lost.
  */
 export function metadataOf(
   found: Metadata | undefined,
@@ -211,8 +227,8 @@ export function metadataOf(
   const isSame = hasLostNothing || mayDeferEviction;
   if (isSame) return withinOneQuarantine(found, expected, fresh);
 
-  // The server takes over where its predecessor stopped. That includes a quarantine in progress and the time of the last
-  // data loss, because whatever the predecessor had lost is missing here too.
+  // The server takes over where its predecessor stopped. That includes a quarantine in progress and the time
+  // of the last data loss, because whatever the predecessor had lost is missing here too.
   const { predecessor } = expected;
   if (found !== undefined && predecessor !== undefined && isIncarnationOf(predecessor, found.incarnation)) {
     return withinOneQuarantine({ ...found, incarnation: prefixes.sameLosses + fresh.id }, expected, fresh);
@@ -226,8 +242,9 @@ export function metadataOf(
 }
 
 /**
- * A data loss during a quarantine keeps that quarantine's `deploymentBefore`. Suppose A is reclaimed from a stale client that holds a
- * lock there, and then restarts from a snapshot. A stores our membership by now, but that lock is still not ours.
+ * A data loss during a quarantine keeps that quarantine's `deploymentBefore`. Suppose A is reclaimed from a
+ * stale client that holds a lock there, and then restarts from a snapshot. A stores our membership by now,
+ * but that lock is still not ours.
  */
 function deploymentBeforeLoss(found: Metadata, nowMs: number): string | undefined {
   const wasQuarantined = quarantineLeftMs(found, nowMs) > 0;
@@ -235,17 +252,21 @@ function deploymentBeforeLoss(found: Metadata, nowMs: number): string | undefine
 }
 
 /**
- * True if the incarnation belongs to the server process or data set `origin`, which must not be empty. It may be
- * followed by a dot and the number of losses.
+ * True if the incarnation belongs to the server process or data set `origin`, which must not be empty. It may
+ * be followed by a dot and the number of losses.
  *
- * An adapter checks this before it trusts a record that it has read earlier. Suppose B is replaced by a replica or a
- * snapshot that has B's record, but lacks its latest locks. The record alone would let it vote without a quarantine.
+ * An adapter checks this before it trusts a record that it has read earlier. Suppose B is replaced by a
+ * replica or a snapshot that has B's record, but lacks its latest locks. The record alone would let it vote
+ * without a quarantine.
  */
 export function isIncarnationOf(origin: string, incarnation: string): boolean {
   return incarnation.startsWith(`.${origin}.`, DURABILITY_LENGTH);
 }
 
-/** {@link isIncarnationOf} for the text of a whole record, without parsing it. `lua/run-batch.lua` repeats this check. */
+/**
+ * {@link isIncarnationOf} for the text of a whole record, without parsing it. `lua/run-batch.lua` repeats
+ * this check.
+ */
 export function isRecordOf(origin: string, text: string): boolean {
   return text.startsWith(`.${origin}.`, FORMAT.length + " ".length + DURABILITY_LENGTH);
 }
@@ -260,7 +281,10 @@ export function isAfterEviction(incarnation: string | undefined): boolean {
   return incarnation?.endsWith(AFTER_EVICTION) === true;
 }
 
-/** How long ago {@link Metadata.since} was. Returns 0 if the server has lost data that its record doesn't reflect yet. */
+/**
+ * How long ago {@link Metadata.since} was. Returns 0 if the server has lost data that its record doesn't
+ * reflect yet.
+ */
 export function intactForMs(metadata: Metadata, expected: MetadataExpectation, wallMs: number): number {
   const isCurrent = metadata.incarnation.startsWith(incarnationPrefixes(expected).sameLosses);
   return isCurrent ? Math.max(0, wallMs - metadata.since) : 0;
@@ -269,11 +293,13 @@ export function intactForMs(metadata: Metadata, expected: MetadataExpectation, w
 /**
  * Returns `next`, with `since` advanced if it changes the membership.
  *
- * Suppose a run is recorded on A and B, and the membership then shrinks to C. C has lost nothing and has no record of
- * the run, so it would let the run start again. Hence every membership change advances `since`, on every server.
+ * Suppose a run is recorded on A and B, and the membership then shrinks to C. C has lost nothing and has no
+ * record of the run, so it would let the run start again. Hence every membership change advances `since`, on
+ * every server.
  *
- * It advances to one quarantine ago, not to now, so that frequent jobs keep running. That is safe because the quorums
- * of consecutive memberships overlap, and each membership lasts at least one quarantine (`reconfiguration.ts`).
+ * It advances to one quarantine ago, not to now, so that frequent jobs keep running. That is safe because the
+ * quorums of consecutive memberships overlap, and each membership lasts at least one quarantine
+ * (`reconfiguration.ts`).
  */
 export function withMembershipChangeDated(
   before: Metadata,
@@ -288,23 +314,24 @@ export function withMembershipChangeDated(
   const isUnchanged = previous === undefined ? before.since === 0 : isSameMembership(previous, current);
   if (isUnchanged) return next;
 
-  // Quorums of different deployments need not overlap, so nothing that happened before the switch can be ruled out.
+  // Quorums of different deployments need not overlap, so nothing that happened before the switch can be
+  // ruled out.
   const isOtherDeployment = previous !== undefined && previous.deploymentId !== current.deploymentId;
   const changedMs = isOtherDeployment ? wallMs : wallMs - quarantineMs;
   return { ...next, since: Math.max(before.since, changedMs) };
 }
 
 /**
- * If the server's clock was set back, `since` lies in the future and would block every job until then. `wallMs` must be
- * the server's own clock: a client whose clock is behind would backdate a real data loss.
+ * If the server's clock was set back, `since` lies in the future and would block every job until then.
+ * `wallMs` must be the server's own clock: a client whose clock is behind would backdate a real data loss.
  */
 export function withSinceNotInFuture(metadata: Metadata, wallMs: number, quarantineMs: number): Metadata {
   return metadata.since > wallMs + quarantineMs ? { ...metadata, since: wallMs } : metadata;
 }
 
 /**
- * Restarts a quarantine that would end more than one quarantine from now. It was written before the server's clock
- * was set back. If the clock went back by a day, the server would otherwise not vote for a day.
+ * Restarts a quarantine that would end more than one quarantine from now. It was written before the server's
+ * clock was set back. If the clock went back by a day, the server would otherwise not vote for a day.
  */
 function withinOneQuarantine(
   metadata: Metadata,
@@ -355,12 +382,12 @@ export function metadataBootstrapped(
   incarnation: string,
   membership?: string,
 ): Metadata | undefined {
-  // The caller's decision was about one incarnation. If the server has restarted again, it may have lost newer
-  // locks.
+  // The caller's decision was about one incarnation. If the server has restarted again, it may have lost
+  // newer locks.
   if (metadata.incarnation !== incarnation || metadata.quarantinedUntil === 0) return undefined;
 
-  // A bootstrap request can arrive late, after another deployment has reclaimed the server. The current quarantine
-  // then protects the locks that the bootstrapping client took there, and must run its course.
+  // A bootstrap request can arrive late, after another deployment has reclaimed the server. The current
+  // quarantine then protects the locks that the bootstrapping client took there, and must run its course.
   const { membership: before = membership } = metadata;
   if (
     membership !== undefined &&
@@ -372,7 +399,9 @@ export function metadataBootstrapped(
 }
 
 export interface InstallOptions {
-  /** The membership of an abandoned or overruled deployment, which the server gives up if it still stores it. */
+  /**
+   * The membership of an abandoned or overruled deployment, which the server gives up if it still stores it.
+   */
   readonly leftover?: string | undefined;
   /** See {@link Metadata.isStartup}. */
   readonly isStartup?: true | undefined;
@@ -383,9 +412,9 @@ export interface InstallOptions {
 /**
  * The record after a client installs a membership, or undefined if nothing changes.
  *
- * A reclaimed server is quarantined until `untilMs`. Suppose a client with a stale list has bootstrapped A alone
- * and holds a lock there. If A voted at once, or were ignored, A's deployment could grant that key to a second
- * holder.
+ * A reclaimed server is quarantined until `untilMs`. Suppose a client with a stale list has bootstrapped A
+ * alone and holds a lock there. If A voted at once, or were ignored, A's deployment could grant that key to a
+ * second holder.
  */
 export function metadataAfterInstall(
   metadata: Metadata,
@@ -420,8 +449,9 @@ export function metadataAfterInstall(
     };
   }
 
-  // Suppose a lease is on A, which has just died, and an operator forces the spares B and C to go on without it. They have
-  // lost nothing, but they never had that lock. The operator's write may be overtaken by any client's, so the rule is here.
+  // Suppose a lease is on A, which has just died, and an operator forces the spares B and C to go on without
+  // it. They have lost nothing, but they never had that lock. The operator's write may be overtaken by any
+  // client's, so the rule is here.
   const joinsByForce =
     parseMembership(metadata.membership) === undefined && isForced(parseMembership(incoming));
   const quarantinedUntil = joinsByForce ? untilMs : untilMs - quarantineAgeMs;
@@ -431,13 +461,13 @@ export function metadataAfterInstall(
 }
 
 /**
- * A compare-and-swap on the membership, which only an operator's command sends. Without `expected` and `next`, it
- * only registers the ballot, like the prepare phase of Paxos.
+ * A compare-and-swap on the membership, which only an operator's command sends. Without `expected` and
+ * `next`, it only registers the ballot, like the prepare phase of Paxos.
  */
 export interface MembershipUpdate {
   /**
-   * The server rejects the update once it has seen a higher ballot. Otherwise, a command that was paused could wake
-   * up and overwrite the work of the command that took over from it.
+   * The server rejects the update once it has seen a higher ballot. Otherwise, a command that was paused
+   * could wake up and overwrite the work of the command that took over from it.
    */
   readonly ballot: bigint;
   readonly expected?: Pick<Metadata, "incarnation" | "membership" | "pending">;
@@ -472,28 +502,34 @@ export function metadataAfterUpdate(
 }
 
 /**
- * The record for a manual quarantine, which an operator starts after restoring a backup or to change the settings.
- * It drops the membership, because the backup may contain an outdated one.
+ * The record for a manual quarantine, which an operator starts after restoring a backup or to change the
+ * settings. It drops the membership, because the backup may contain an outdated one.
  */
 export function metadataQuarantined(expected: MetadataExpectation, fresh: FreshMetadata): Metadata {
   return newMetadata(expected, fresh, { membership: WAS_IN_USE });
 }
 
-/** The longest that an attempt can take on a backend's clock, if that runs fast and the client's clock runs slow. */
+/**
+ * The longest that an attempt can take on a backend's clock, if that runs fast and the client's clock runs
+ * slow.
+ */
 export function longestAttemptMs(maxValidityMs: number): number {
   // The extra 2 ms allow for the resolution of the two clocks.
   return Math.ceil((maxAttemptMs(maxValidityMs) * (1 + MAX_DRIFT)) / (1 - MAX_DRIFT)) + 2;
 }
 
-/** A backend doesn't know the drift that each client assumes, so it allows for the highest `driftPpm`, 10%. */
+/**
+ * A backend doesn't know the drift that each client assumes, so it allows for the highest `driftPpm`, 10%.
+ */
 const MAX_DRIFT = 0.1;
 
 /**
  * True if a quarantined backend may recreate the lock of a lease that is being extended.
  *
- * Suppose A grants a key to an attempt X and then restarts. X can still win with that vote. If A at once confirmed
- * the extension of another lease on the same key, A would count towards two quorums. So A waits until every attempt
- * that began before the restart has won or timed out. `quarantineMs` is the stored {@link Metadata.quarantineMs}.
+ * Suppose A grants a key to an attempt X and then restarts. X can still win with that vote. If A at once
+ * confirmed the extension of another lease on the same key, A would count towards two quorums. So A waits
+ * until every attempt that began before the restart has won or timed out. `quarantineMs` is the stored
+ * {@link Metadata.quarantineMs}.
  */
 export function mayRestoreLocks(
   { quarantineMs, remainingMs }: { readonly quarantineMs: number; readonly remainingMs: number },

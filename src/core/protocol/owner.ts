@@ -1,11 +1,11 @@
 /**
- * The string that identifies a lock's owner on the backends: a random secret, a colon and a human-readable label.
- * The secret of a long lock ends with its TTL, as in `SECRET~120000:LABEL`. The writer of a read/write lock adds
- * "!" before the colon.
+ * The string that identifies a lock's owner on the backends: a random secret, a colon and a human-readable
+ * label. The secret of a long lock ends with its TTL, as in `SECRET~120000:LABEL`. The writer of a read/write
+ * lock adds "!" before the colon.
  *
- * The secret is Redlock's unique value (Sanfilippo, "Distributed Locks with Redis"), and is new for each attempt.
- * If a client reused it, the delayed release of a failed attempt could delete the lock of its next one. The label
- * is percent-encoded, because a database may not use UTF-8.
+ * The secret is Redlock's unique value (Sanfilippo, "Distributed Locks with Redis"), and is new for each
+ * attempt. If a client reused it, the delayed release of a failed attempt could delete the lock of its next
+ * one. The label is percent-encoded, because a database may not use UTF-8.
  */
 
 /** MySQL stores owners of up to 255 bytes, and percent-encoding can triple a label's length. */
@@ -27,7 +27,10 @@ export function ownerSuffix(label: string): string {
   return SEPARATOR + encodeURI(label);
 }
 
-/** Marks an {@link ownerSuffix} as a writer's. Only `inspect` reads the mark: without it, a writer looks like 16 readers. */
+/**
+ * Marks an {@link ownerSuffix} as a writer's. Only `inspect` reads the mark: without it, a writer looks like
+ * 16 readers.
+ */
 export function writerSuffix(suffix: string): string {
   return WRITER_MARK + suffix;
 }
@@ -39,9 +42,9 @@ export function isWriter(owner: string): boolean {
 /**
  * What follows the secret of a long lock, whose TTL exceeds `maxValidityMs`. Empty for any other lock.
  *
- * A waiter that finds an implausibly late expiry assumes that the server's clock was set back, and shortens the lock
- * (`acquireKey`). Without this mark, it would cut a two-minute lock to half a minute. An owner can't change, so no
- * extension may ask for more than {@link longestExtensionMs}.
+ * A waiter that finds an implausibly late expiry assumes that the server's clock was set back, and shortens
+ * the lock (`acquireKey`). Without this mark, it would cut a two-minute lock to half a minute. An owner can't
+ * change, so no extension may ask for more than {@link longestExtensionMs}.
  */
 export function longTtlMark(ttlMs: number, maxValidityMs: number): string {
   return ttlMs > maxValidityMs ? `~${ttlMs}` : "";
@@ -66,7 +69,9 @@ export function ownLabelOf(owner: string): string {
   return decodeURIComponent(owner.slice(owner.indexOf(SEPARATOR) + 1));
 }
 
-/** The label of an owner string from a backend. Undefined if it has none, or one that no locker would write. */
+/**
+ * The label of an owner string from a backend. Undefined if it has none, or one that no locker would write.
+ */
 export function labelOf(owner: string): string | undefined {
   if (!owner.includes(SEPARATOR)) return undefined;
   try {

@@ -1,6 +1,6 @@
 /**
- * Majority quorums (Thomas 1979; Gifford 1979). Mutual exclusion rests on one fact: any two quorums of a membership
- * share a backend, and that backend holds at most one lock per key.
+ * Majority quorums (Thomas 1979; Gifford 1979). Mutual exclusion rests on one fact: any two quorums of a
+ * membership share a backend, and that backend holds at most one lock per key.
  */
 
 /** The smallest valid quorum for `n` backends: more than half. */
@@ -19,11 +19,12 @@ export function overlap(quorum: number, n: number): number {
 }
 
 /**
- * What a grant or an extension needs: a quorum of the members, and a majority of the client's own list. If the list equals
- * the membership, the first implies the second.
+ * What a grant or an extension needs: a quorum of the members, and a majority of the client's own list. If
+ * the list equals the membership, the first implies the second.
  *
- * Suppose two clients list A, B and C. After a data loss, one takes A for the only member, and the other takes B and C for
- * a quorum. Their quorums don't overlap. But whichever client is wrong, two majorities of one list share a server.
+ * Suppose two clients list A, B and C. After a data loss, one takes A for the only member, and the other
+ * takes B and C for a quorum. Their quorums don't overlap. But whichever client is wrong, two majorities of
+ * one list share a server.
  */
 export interface QuorumRule {
   readonly quorum: number;
@@ -37,7 +38,9 @@ export function withoutSpares(n: number, quorum: number): QuorumRule {
   return { quorum, listMajority: majority(n), isSpare: Array.from({ length: n }, () => false) };
 }
 
-/** True if the backends that count are enough for a lock. `listed` has one entry for each backend in the list. */
+/**
+ * True if the backends that count are enough for a lock. `listed` has one entry for each backend in the list.
+ */
 export function isEnough<T>(rule: QuorumRule, listed: readonly T[], counts: (entry: T) => boolean): boolean {
   let members = 0;
   let spares = 0;

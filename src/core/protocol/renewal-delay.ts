@@ -22,12 +22,12 @@ const MAX_EXTENSIONS = 20;
 const FAILOVER_URGENCY = 4;
 
 /**
- * The delay before the next extension: a third of the validity, minus jitter that spreads out many leases. After a
- * failure it is a quarter of the remaining time. It is at least a twentieth of the validity, which bounds
- * the requests to a failing backend. `random` is uniform in [0, 1).
+ * The delay before the next extension: a third of the validity, minus jitter that spreads out many leases.
+ * After a failure it is a quarter of the remaining time. It is at least a twentieth of the validity, which
+ * bounds the requests to a failing backend. `random` is uniform in [0, 1).
  *
- * The exception is a failover that takes longer than the two thirds that are left. Then the lease is extended earlier,
- * and retried more often, because only its last few seconds remain when the backend responds again.
+ * The exception is a failover that takes longer than the two thirds that are left. Then the lease is extended
+ * earlier, and retried more often, because only its last few seconds remain when the backend responds again.
  */
 export function renewalDelayMs(state: RenewalState, random: number): number {
   const { remainingMs, validityMs, failures, failoverMs = 0 } = state;

@@ -1,18 +1,19 @@
 /**
- * The votes of all backends in one attempt to acquire a lock. A tally is an immutable value: it has no clock and
- * sends nothing. The locker counts each reply into it and asks for the verdict.
+ * The votes of all backends in one attempt to acquire a lock. A tally is an immutable value: it has no clock
+ * and sends nothing. The locker counts each reply into it and asks for the verdict.
  *
  * The rule is Redlock's majority (Sanfilippo, "Distributed Locks with Redis"), plus the fencing token that
- * Kleppmann found missing ("How to do distributed locking", 2016). Each backend grants a fence, the next value of
- * its counter. Once a quorum has granted, the token is the largest of their fences.
+ * Kleppmann found missing ("How to do distributed locking", 2016). Each backend grants a fence, the next
+ * value of its counter. Once a quorum has granted, the token is the largest of their fences.
  *
- * Grants alone are not enough. Suppose A grants 10 and B grants 5, so the token is 10. If the next holder asks B
- * and C, it could get token 6. So B's counter is first raised to 10, as in the write-back phase of ABD (Attiya,
- * Bar-Noy and Dolev, 1995). The attempt wins when a quorum is known to store the token. Every later quorum includes
- * one of those backends, and gets a higher fence from it.
+ * Grants alone are not enough. Suppose A grants 10 and B grants 5, so the token is 10. If the next holder
+ * asks B and C, it could get token 6. So B's counter is first raised to 10, as in the write-back phase of ABD
+ * (Attiya, Bar-Noy and Dolev, 1995). The attempt wins when a quorum is known to store the token. Every later
+ * quorum includes one of those backends, and gets a higher fence from it.
  *
- * In this file, a quorum is any group of backends that satisfies the {@link QuorumRule}. Spares only contribute their
- * locks. If their fences counted, a server with a wrong clock or another deployment's counter could set our tokens.
+ * In this file, a quorum is any group of backends that satisfies the {@link QuorumRule}. Spares only
+ * contribute their locks. If their fences counted, a server with a wrong clock or another deployment's
+ * counter could set our tokens.
  */
 import { assert, broken, unreachable } from "./assert.js";
 import { isSameMembership, type Membership } from "./membership.js";
@@ -26,7 +27,10 @@ export type Vote =
   | {
       readonly kind: "held";
       readonly remainingMs: number | undefined;
-      /** The key is free but reserved for a waiter, so `remainingMs` doesn't predict when it will be available. */
+      /**
+       * The key is free but reserved for a waiter, so `remainingMs` doesn't predict when it will be
+       * available.
+       */
       readonly reserved?: true;
       /** Identifies the holder's lock on this backend. Waiters poll less often while it stays the same. */
       readonly holderFence?: bigint;
@@ -51,7 +55,9 @@ export type VoteState =
   | "raising"
   /** Is known to store the token. */
   | "known"
-  /** Granted more than the token after the token was fixed. It may have given this token to another attempt. */
+  /**
+   * Granted more than the token after the token was fixed. It may have given this token to another attempt.
+   */
   | "ahead"
   /** Is a spare, and has granted. */
   | "locked"
@@ -82,15 +88,17 @@ export function startTally(rule: QuorumRule, winBefore: Instant): Tally {
   return { rule, winBefore, states, votes, token: undefined };
 }
 
-/** The initial arrays for each number of backends, shared by all tallies. Allocating them cost 2% of a lock. */
+/**
+ * The initial arrays for each number of backends, shared by all tallies. Allocating them cost 2% of a lock.
+ */
 const WAITING: (readonly VoteState[])[] = [];
 const NOTHING: (readonly undefined[])[] = [];
 
 /**
  * Counts a reply of backend number `index`, unless the backend has replied before.
  *
- * A duplicated request can recreate an expired lock with a new fence. Counting that second grant could let two
- * attempts end up with the same token.
+ * A duplicated request can recreate an expired lock with a new fence. Counting that second grant could let
+ * two attempts end up with the same token.
  */
 export function countVote(tally: Tally, index: number, vote: Vote): Tally {
   if (stateOf(tally, index) !== "unanswered") return tally;
@@ -105,7 +113,10 @@ export function countVote(tally: Tally, index: number, vote: Vote): Tally {
   return { rule, winBefore, states, votes, token };
 }
 
-/** Records whether a backend is a spare, which only its reply can show for certain. Call it before {@link countVote}. */
+/**
+ * Records whether a backend is a spare, which only its reply can show for certain. Call it before
+ * {@link countVote}.
+ */
 export function withStanding(tally: Tally, index: number, isSpare: boolean): Tally {
   const { rule } = tally;
   if (rule.isSpare[index] === isSpare || stateOf(tally, index) !== "unanswered") return tally;
@@ -171,8 +182,8 @@ export function giveUp(tally: Tally): Tally {
 
 /** The verdict at `now`. */
 export function verdict(tally: Tally, now: Instant): Verdict {
-  // The deadline is checked first. If the client was paused, a quorum of grants may arrive after those locks have
-  // expired and another client has taken the key.
+  // The deadline is checked first. If the client was paused, a quorum of grants may arrive after those locks
+  // have expired and another client has taken the key.
   if (now >= tally.winBefore) return "lost";
   if (hasQuorum(tally, isConfirmed)) return "won";
   return hasQuorum(tally, mayConfirm) ? "pending" : "lost";
@@ -212,12 +223,13 @@ export interface Electorate {
 }
 
 /**
- * True if an attempt may go on after its client has learned more about the membership. Votes under different memberships
- * must not be added up, since a mix of the two may be a quorum of neither. The tally's quorum must also remain both
- * sufficient and within reach.
+ * True if an attempt may go on after its client has learned more about the membership. Votes under different
+ * memberships must not be added up, since a mix of the two may be a quorum of neither. The tally's quorum
+ * must also remain both sufficient and within reach.
  */
 export function votesStillCount({ rule }: Tally, before: Electorate, next: Electorate): boolean {
-  // An endpoint that has already voted may have turned out to be a twin, and its member must not vote a second time.
+  // An endpoint that has already voted may have turned out to be a twin, and its member must not vote a
+  // second time.
   if (next.twins !== before.twins) return false;
 
   // No vote counts until a membership is known, so the first one invalidates nothing.
@@ -227,7 +239,10 @@ export function votesStillCount({ rule }: Tally, before: Electorate, next: Elect
   return isSame && next.quorum <= rule.quorum && next.possibleMembers >= rule.quorum;
 }
 
-/** The backends that may hold this attempt's lock. That includes silent ones, which may still execute the request. */
+/**
+ * The backends that may hold this attempt's lock. That includes silent ones, which may still execute the
+ * request.
+ */
 export function toRelease(tally: Tally): readonly number[] {
   return indexesOf(tally, (state) => state !== "held" && state !== "quarantined");
 }
@@ -241,17 +256,20 @@ export type AcquireFailureReason = "held" | "contended" | "no-quorum" | "quarant
  * - "quarantined": enough backends may vote once their quarantines have ended.
  * - "no-quorum": fewer than a quorum replied in time.
  *
- * A refusal proves nothing without a quorum of replies. Suppose A is down and B hangs. C grants the key to one hopeless
- * attempt and refuses the next, whose caller would skip its work although nobody can hold the lock.
+ * A refusal proves nothing without a quorum of replies. Suppose A is down and B hangs. C grants the key to
+ * one hopeless attempt and refuses the next, whose caller would skip its work although nobody can hold the
+ * lock.
  */
 export function failureReason(tally: Tally): AcquireFailureReason {
   const { states } = tally;
   if (states.includes("held") && hasQuorum(tally, hasVoted)) {
-    // A spare's grant counts too. It may be what the rival on the members lacks, and then neither attempt has won.
+    // A spare's grant counts too. It may be what the rival on the members lacks, and then neither attempt has
+    // won.
     return states.some((state) => hasGranted(state) || state === "known") ? "contended" : "held";
   }
 
-  // An attempt is often lost before all backends have replied. Until `giveUp`, the others may be able to vote.
+  // An attempt is often lost before all backends have replied. Until `giveUp`, the others may be able to
+  // vote.
   const mayVoteLater = hasQuorum(tally, (state) => state !== "fault");
   return states.includes("quarantined") && mayVoteLater ? "quarantined" : "no-quorum";
 }
@@ -268,9 +286,9 @@ function hasVoted(state: VoteState): boolean {
 }
 
 /**
- * The milliseconds until the key could be free on a quorum. Undefined if too few backends reported an expiry, or if
- * a quorum was free and the attempt failed for another reason. `presumedMs` has the waits to assume for backends
- * that haven't replied.
+ * The milliseconds until the key could be free on a quorum. Undefined if too few backends reported an expiry,
+ * or if a quorum was free and the attempt failed for another reason. `presumedMs` has the waits to assume for
+ * backends that haven't replied.
  */
 export function freeInMs(tally: Tally, presumedMs: readonly number[] = NONE): number | undefined {
   if (hasQuorum(tally, isConfirmed)) return undefined;

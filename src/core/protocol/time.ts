@@ -1,8 +1,8 @@
 /**
  * Monotonic instants, and the interface to a process's clocks, timers and randomness.
  *
- * All nondeterminism goes through {@link System}, so the simulation can run the production code from a seed, as
- * FoundationDB does (Zhou et al., 2021).
+ * All nondeterminism goes through {@link System}, so the simulation can run the production code from a seed,
+ * as FoundationDB does (Zhou et al., 2021).
  */
 
 declare const instantBrand: unique symbol;
@@ -32,8 +32,8 @@ export function latest(a: Instant, b: Instant): Instant {
 export type Timer = object | number;
 
 /**
- * A "work" timer keeps the process alive, because a caller is waiting for it. A "watch" timer doesn't. Nor does a connection,
- * so every wait of a call needs a "work" timer.
+ * A "work" timer keeps the process alive, because a caller is waiting for it. A "watch" timer doesn't. Nor
+ * does a connection, so every wait of a call needs a "work" timer.
  */
 export type TimerPurpose = "work" | "watch";
 
@@ -63,14 +63,19 @@ export interface System {
    */
   now(): Instant;
   /**
-   * The monotonic clock, including time spent in system suspend. Decisions about a lease must use this, or a laptop
-   * that wakes up would still trust a lease that expired during the night. It takes a few microseconds longer than
-   * {@link System.now}, and is never behind it.
+   * The monotonic clock, including time spent in system suspend. Decisions about a lease must use this, or a
+   * laptop that wakes up would still trust a lease that expired during the night. It takes a few microseconds
+   * longer than {@link System.now}, and is never behind it.
    */
   nowIncludingSuspend(): Instant;
-  /** The wall clock in milliseconds since 1970. It can jump, so the validity of a lease never depends on it. */
+  /**
+   * The wall clock in milliseconds since 1970. It can jump, so the validity of a lease never depends on it.
+   */
   wallMs(): number;
-  /** Proposes a new fencing token: the wall-clock time in microseconds, strictly increasing within this process. */
+  /**
+   * Proposes a new fencing token: the wall-clock time in microseconds, strictly increasing within this
+   * process.
+   */
   propose(): bigint;
   /** Uniform in [0, 1). Used for jitter and other choices, never for owner ids. */
   random(): number;

@@ -1,9 +1,10 @@
 /**
- * How long a lease is valid, and how long a quarantine lasts. Both allow for clock drift, as the leases of Gray and
- * Cheriton (1989) do. Only the rates of the clocks matter here, not the times that they show.
+ * How long a lease is valid, and how long a quarantine lasts. Both allow for clock drift, as the leases of
+ * Gray and Cheriton (1989) do. Only the rates of the clocks matter here, not the times that they show.
  *
- * Validity counts from just before the first request was sent. Suppose it counted from the reply, and the reply was
- * delayed by five seconds. The backends' locks would expire five seconds before the client stopped trusting them.
+ * Validity counts from just before the first request was sent. Suppose it counted from the reply, and the
+ * reply was delayed by five seconds. The backends' locks would expire five seconds before the client stopped
+ * trusting them.
  */
 import { after, type Instant } from "./time.js";
 
@@ -24,11 +25,12 @@ const MILLION = 1e6;
 const LOSS_MARGIN_MS = 25;
 
 /**
- * The part of a lock's TTL that a lease may rely on. The backends store the whole TTL, but a quarantine only outlasts
- * `maxValidityMs`.
+ * The part of a lock's TTL that a lease may rely on. The backends store the whole TTL, but a quarantine only
+ * outlasts `maxValidityMs`.
  *
- * Suppose a holder trusted all of a one-hour TTL, and was then cut off. A and B restart empty, serve their quarantines
- * of half a minute, and grant the key to a second client, while the first lease has almost an hour left.
+ * Suppose a holder trusted all of a one-hour TTL, and was then cut off. A and B restart empty, serve their
+ * quarantines of half a minute, and grant the key to a second client, while the first lease has almost an
+ * hour left.
  */
 export function trustedTtlMs(ttlMs: number, { maxValidityMs }: Pick<ClockBounds, "maxValidityMs">): number {
   return Math.min(ttlMs, maxValidityMs);
@@ -38,8 +40,8 @@ export function trustedTtlMs(ttlMs: number, { maxValidityMs }: Pick<ClockBounds,
  * The validity of a lease on the local clock: `(ttl - earlyBy) * (1 - rho) / (1 + rho) - grain`, and never
  * negative. `ttl` is the {@link trustedTtlMs}.
  *
- * A backend whose clock runs fast by rho expires the lock after `(ttl - earlyBy) / (1 + rho)` of real time. A local
- * clock that runs slow by rho advances by `(1 - rho)` times that.
+ * A backend whose clock runs fast by rho expires the lock after `(ttl - earlyBy) / (1 + rho)` of real time. A
+ * local clock that runs slow by rho advances by `(1 - rho)` times that.
  */
 export function validityMs(ttlMs: number, bounds: ClockBounds): number {
   const rho = bounds.driftPpm / MILLION;
@@ -74,8 +76,9 @@ export interface QuarantineBounds {
  * How long a backend that may have lost its data must not vote, on its own clock.
  *
  * It covers the longest lease that it may have granted, stretched by the drift of both clocks and by their
- * resolution. Two clock skews are added for the lost counters. An old token may have come from a clock that is
- * ahead, and the next proposal from a clock that is behind, and the new token must still be the higher one.
+ * resolution. Two clock skews are added for the lost counters. An old token may have come from a clock that
+ * is ahead, and the next proposal from a clock that is behind, and the new token must still be the higher
+ * one.
  */
 export function quarantineMs(bounds: QuarantineBounds): number {
   const rho = bounds.driftPpm / MILLION;

@@ -1,7 +1,7 @@
 /**
- * Works out whose wall clock is wrong, a server's or this host's. The results feed warnings and correct the time of day
- * for schedules; no lease depends on them. An offset is measured with an error of half the round trip, as in Cristian's
- * algorithm (1989).
+ * Works out whose wall clock is wrong, a server's or this host's. The results feed warnings and correct the
+ * time of day for schedules; no lease depends on them. An offset is measured with an error of half the round
+ * trip, as in Cristian's algorithm (1989).
  */
 import { majority } from "./quorum.js";
 
@@ -18,9 +18,9 @@ export function wrongByMs({ offsetMs, uncertaintyMs }: ClockOffset, allowedMs: n
 }
 
 /**
- * If a majority of the servers differ from this host in the same direction, the host's clock is the wrong one.
- * Returns the smallest of their offsets then, and 0 otherwise. `leads` has undefined for a server whose clock is
- * unknown.
+ * If a majority of the servers differ from this host in the same direction, the host's clock is the wrong
+ * one. Returns the smallest of their offsets then, and 0 otherwise. `leads` has undefined for a server whose
+ * clock is unknown.
  */
 export function hostWrongByMs(leads: readonly (ClockOffset | undefined)[], allowedMs: number): number {
   const wrong = leads.map((lead) => (lead === undefined ? 0 : wrongByMs(lead, allowedMs)));

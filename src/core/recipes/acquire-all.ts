@@ -1,8 +1,8 @@
 /**
  * Acquires all of a group of locks, as a writer does.
  *
- * Only the holder of the gate may hold some locks while it waits for the rest. Otherwise two writers could get half of the
- * slots each, and deadlock.
+ * Only the holder of the gate may hold some locks while it waits for the rest. Otherwise two writers could
+ * get half of the slots each, and deadlock.
  */
 import { AbortedError } from "../errors/errors.js";
 import type { HeldLease } from "../locker/hold/held-lease.js";

@@ -1,12 +1,13 @@
 /**
  * Acquires any one of a group of locks, in up to three steps:
  *
- * 1. Try some permits, one at a time. If callers took several at once and released the spare ones, they would reject
- *    each other although enough permits are free.
+ * 1. Try some permits, one at a time. If callers took several at once and released the spare ones, they would
+ *    reject each other although enough permits are free.
  * 2. Wait in this locker's line (`permit-line.ts`).
  * 3. Before giving up, ask for the remaining permits at once.
  *
- * It tries to acquire permits instead of reading which are free, because a read of several backends is stale at once.
+ * It tries to acquire permits instead of reading which are free, because a read of several backends is stale
+ * at once.
  */
 import { LockHeldError } from "../errors/errors.js";
 import { orAcquireFailure, type AcquireFailure } from "../locker/report/acquire-failure.js";
@@ -110,8 +111,9 @@ class Acquisition {
   // Step 3
 
   /**
-   * The gate's holder may be dead or slow, so a permit can be free although callers are queuing. Callers share their findings.
-   * Otherwise each refusal would cost a request per permit, just when the load is highest.
+   * The gate's holder may be dead or slow, so a permit can be free although callers are queuing. Callers
+   * share their findings. Otherwise each refusal would cost a request per permit, just when the load is
+   * highest.
    */
   async #tryRest(options: ResolvedAcquire, mayBeFree: (permit: number) => boolean): Promise<HeldPermit> {
     const { byChance } = this.#search;
@@ -126,8 +128,8 @@ class Acquisition {
   }
 
   /**
-   * Keeps the first permit that is granted, and releases the others. It lets the other tries end first, because a callback that
-   * blocks would otherwise keep their permits.
+   * Keeps the first permit that is granted, and releases the others. It lets the other tries end first,
+   * because a callback that blocks would otherwise keep their permits.
    */
   async #tryAtOnce(permits: readonly number[], options: ResolvedAcquire): Promise<HeldPermit | undefined> {
     const others = linkSignals(options.signal);
@@ -191,7 +193,10 @@ function isHeld({ error }: AcquireFailure): boolean {
   return error instanceof LockHeldError;
 }
 
-/** The error to report. A backend failure matters more than a held lock, and otherwise the earliest expiry wins. */
+/**
+ * The error to report. A backend failure matters more than a held lock, and otherwise the earliest expiry
+ * wins.
+ */
 function mostTelling(failures: readonly AcquireFailure[]): Error {
   const [soonest] = failures.toSorted((a, b) => (a.retryAfterMs ?? Infinity) - (b.retryAfterMs ?? Infinity));
   return ((failures.find((each) => !isHeld(each)) ?? soonest) as AcquireFailure).error;

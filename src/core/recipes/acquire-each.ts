@@ -1,12 +1,13 @@
 /**
  * Acquires several keys, all or none.
  *
- * A call asks for all keys at once. If one is held, it releases the others, waits for that one, and asks again (Hinnant,
- * "Dining Philosophers Rebooted", 2014). So a waiting call keeps nobody from a key that isn't in use.
+ * A call asks for all keys at once. If one is held, it releases the others, waits for that one, and asks
+ * again (Hinnant, "Dining Philosophers Rebooted", 2014). So a waiting call keeps nobody from a key that isn't
+ * in use.
  *
- * That alone would never end if two rivals kept swapping their keys, or if two busy keys were never free at once. So
- * a call may also keep some keys for a limited time, while it waits for another. It only keeps keys that sort before
- * that one, which rules out a deadlock.
+ * That alone would never end if two rivals kept swapping their keys, or if two busy keys were never free at
+ * once. So a call may also keep some keys for a limited time, while it waits for another. It only keeps keys
+ * that sort before that one, which rules out a deadlock.
  */
 import { LockHeldError } from "../errors/errors.js";
 import type { HeldLease } from "../locker/hold/held-lease.js";
@@ -27,7 +28,10 @@ interface Missing {
 /** How long a call whose wait is over still gives its rivals to release their keys. */
 const YIELD_ROUND_TRIPS = 10;
 const YIELD_MS = { min: 10, max: 1_000 };
-/** How long a call waits empty-handed. If calls insisted sooner, they would mostly wait for keys that other waiters hold. */
+/**
+ * How long a call waits empty-handed. If calls insisted sooner, they would mostly wait for keys that other
+ * waiters hold.
+ */
 const GIVE_WAY_ROUNDS = 5;
 /** A call insists on a key for this multiple of its wait so far. The key may be held for hours. */
 const PATIENCE = 2;
@@ -62,7 +66,9 @@ class Acquisition {
   readonly #held = new Map<string, HeldLease>();
   /** By key: the latest release. */
   readonly #releases = new Map<string, Promise<unknown>>();
-  /** How long a try took. A grant is the better measure, since a refusal may have waited for a hung server. */
+  /**
+   * How long a try took. A grant is the better measure, since a refusal may have waited for a hung server.
+   */
   #roundTripMs = 0;
   /** The keys that the call has found busy at least once. */
   readonly #missed = new Set<string>();
@@ -120,7 +126,9 @@ class Acquisition {
     if (missing !== undefined) throw missing.error;
   }
 
-  /** Where turns are slow to come, the wait would be over before the call had given all of its rounds away. */
+  /**
+   * Where turns are slow to come, the wait would be over before the call had given all of its rounds away.
+   */
   #mayGiveWay(rounds: number): boolean {
     const { limitMs } = this.#wait;
     // The more keys a call would keep idle, the later it insists: after a third of its wait for two keys,
@@ -137,8 +145,8 @@ class Acquisition {
   }
 
   /**
-   * A try that fails has locked the other keys for nothing. That makes other calls fail in turn, and on a slow store they
-   * never catch up. So a call that has already had to wait looks first.
+   * A try that fails has locked the other keys for nothing. That makes other calls fail in turn, and on a
+   * slow store they never catch up. So a call that has already had to wait looks first.
    */
   async #findBusyKey(): Promise<string | undefined> {
     const { core, heldKeys } = this.#context;
@@ -156,7 +164,10 @@ class Acquisition {
     return lacking.find((_, i) => areFree?.[i] === false);
   }
 
-  /** Suppose two calls want a and b, and each gets one. If both gave up, neither would run. So the one with a waits briefly. */
+  /**
+   * Suppose two calls want a and b, and each gets one. If both gave up, neither would run. So the one with a
+   * waits briefly.
+   */
   async #tryLastTime(): Promise<Missing | undefined> {
     const missing = await this.#tryRest();
     if (missing === undefined || missing.key === this.#inOrder[0]) return missing;

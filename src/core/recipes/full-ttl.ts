@@ -1,10 +1,10 @@
 /**
- * Gives a long lock its full TTL, once its call has all the locks that it needs. Until then, attempts and renewals ask
- * for at most `maxValidityMs`.
+ * Gives a long lock its full TTL, once its call has all the locks that it needs. Until then, attempts and
+ * renewals ask for at most `maxValidityMs`.
  *
- * Suppose an attempt asked for an hour. The server freezes, the call fails, and the process exits. The server then
- * executes the acquire, and the key is locked for an hour that nobody ever held. The same goes for a process that is
- * killed while it holds the first of several keys, and waits for the second.
+ * Suppose an attempt asked for an hour. The server freezes, the call fails, and the process exits. The server
+ * then executes the acquire, and the key is locked for an hour that nobody ever held. The same goes for a
+ * process that is killed while it holds the first of several keys, and waits for the second.
  */
 import { NoQuorumError, type VoteReport } from "../errors/errors.js";
 import type { LockerCore } from "../locker/core.js";
@@ -31,8 +31,9 @@ const NOT_EXTENDED =
   "the backends recover, check the key with quorum-lock inspect";
 
 /**
- * Resolves to the leases of `acquire` once a quorum stores their full TTL. If that fails, it releases them, and starts over
- * or rejects with `NO_QUORUM`. Resolving anyway would turn "once an hour" into "every 30 seconds" if the process then exited.
+ * Resolves to the leases of `acquire` once a quorum stores their full TTL. If that fails, it releases them,
+ * and starts over or rejects with `NO_QUORUM`. Resolving anyway would turn "once an hour" into "every 30
+ * seconds" if the process then exited.
  */
 export async function withFullTtl<T extends HeldLease | readonly HeldLease[]>(
   core: LockerCore,
@@ -49,7 +50,8 @@ export async function withFullTtl<T extends HeldLease | readonly HeldLease[]>(
     const held = await acquire();
     const leases = leasesIn(held);
 
-    // An unanswered extension may still be executed, so giving up early risks the very lock that this file prevents.
+    // An unanswered extension may still be executed, so giving up early risks the very lock that this file
+    // prevents.
     const withinMs = Math.max(wait.leftMs(), core.retryWindowMs);
     const failure = await extendAll(core, leases, { ttlMs, withinMs, interruption: either(closing, signal) });
     if (failure === undefined) {
@@ -66,7 +68,10 @@ export async function withFullTtl<T extends HeldLease | readonly HeldLease[]>(
   }
 }
 
-/** Retries until all leases are extended, one is lost, or the time is up. Resolves to the first failure, if any. */
+/**
+ * Retries until all leases are extended, one is lost, or the time is up. Resolves to the first failure, if
+ * any.
+ */
 async function extendAll(
   { system, resolved }: LockerCore,
   leases: readonly HeldLease[],

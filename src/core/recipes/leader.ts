@@ -18,29 +18,35 @@ import type { RecipeContext } from "./recipe.js";
 /** Options for `locker.runAsLeader`. */
 export interface LeaderOptions extends Pick<AcquireOptions, "ttlMs" | "label"> {
   /**
-   * Stops campaigning, or asks the running function to finish through {@link Lease.signal}. Pass your shutdown
-   * signal: the next process then takes over within a second instead of a whole TTL. The lease's signal aborts with an
-   * `AbortError`, which has any other reason of this signal as its `cause`.
+   * Stops campaigning, or asks the running function to finish through {@link Lease.signal}. Pass your
+   * shutdown signal: the next process then takes over within a second instead of a whole TTL. The lease's
+   * signal aborts with an `AbortError`, which has any other reason of this signal as its `cause`.
    */
   readonly signal?: AbortSignal | undefined;
 }
 
 /**
- * Runs while this process is the leader. {@link Lease.signal} aborts when it must stop: leadership is lost, the
- * caller's signal has aborted, or the locker is closing. Leadership ends when the function returns, and the signal then
- * aborts too.
+ * Runs while this process is the leader. {@link Lease.signal} aborts when it must stop: leadership is lost,
+ * the caller's signal has aborted, or the locker is closing. Leadership ends when the function returns, and
+ * the signal then aborts too.
  */
 export type LeaderFunction = (lease: Lease) => unknown;
 
 /** How a term as the leader ended. Only "finished" ends the campaign. */
 type TermOutcome = "finished" | "lost" | "failed";
 
-/** The pause after the function has thrown. It starts over after a term that has lasted longer than the maximum. */
+/**
+ * The pause after the function has thrown. It starts over after a term that has lasted longer than the
+ * maximum.
+ */
 const BACKOFF: RetryBounds = { minDelayMs: 1_000, maxDelayMs: 30_000 };
 
 const KNOWN = optionNames<LeaderOptions>({ signal: true, ttlMs: true, label: true });
 
-/** Campaigns, runs `work` as the leader, and campaigns again after a loss or an error. See `Recipes.runAsLeader`. @internal */
+/**
+ * Campaigns, runs `work` as the leader, and campaigns again after a loss or an error. See
+ * `Recipes.runAsLeader`. @internal
+ */
 export async function runAsLeader(
   context: RecipeContext,
   name: string,
@@ -97,13 +103,15 @@ async function serve(
   const scope = new CallbackScope(lease, { key: lease.key });
   const stopping = either(draining, signal);
   const askToStop = (): void => scope.abort(stopReasonOf(signal));
-  // Closing without a drain loses the lease in the same turn. Deferring the abort lets that loss be the reason.
+  // Closing without a drain loses the lease in the same turn. Deferring the abort lets that loss be the
+  // reason.
   const stopListening = stopping.listen(() =>
     signal?.aborted === true ? askToStop() : queueMicrotask(askToStop),
   );
   if (stopping.interrupted()) askToStop();
 
-  // Whatever the function has left running must stop before another process leads, even if it resigns by itself.
+  // Whatever the function has left running must stop before another process leads, even if it resigns by
+  // itself.
   const release = lease.release.bind(lease);
   lease.release = () => {
     scope.abort();
@@ -128,8 +136,8 @@ async function serve(
   if (hasStopped) return isLost ? "lost" : "finished";
   if (!isLost && stopping.interrupted()) throw outcome.reason;
 
-  // Suppose the function needs an API that is briefly down. If an error ended the campaign, each replica in turn would
-  // be elected, fail and leave, and nobody would lead once the API was back.
+  // Suppose the function needs an API that is briefly down. If an error ended the campaign, each replica in
+  // turn would be elected, fail and leave, and nobody would lead once the API was back.
   const why = sentenceWithoutPasswords(String(outcome.reason));
   const what = isLost
     ? "failed after losing leadership"
@@ -139,7 +147,10 @@ async function serve(
   return "failed";
 }
 
-/** A function that is asked to stop may do so by throwing the abort error, or one that it has caused, such as a guard's rollback. */
+/**
+ * A function that is asked to stop may do so by throwing the abort error, or one that it has caused, such as
+ * a guard's rollback.
+ */
 async function untilStopped(work: LeaderFunction, lease: Lease): Promise<void> {
   const { signal } = lease;
   try {
@@ -149,7 +160,9 @@ async function untilStopped(work: LeaderFunction, lease: Lease): Promise<void> {
   }
 }
 
-/** Libraries throw abort errors of their own, and the function may have passed the caller's signal to them. */
+/**
+ * Libraries throw abort errors of their own, and the function may have passed the caller's signal to them.
+ */
 function hasObeyed(error: unknown, reason: unknown): boolean {
   const isCallersOwn = reason instanceof DOMException && error === reason.cause;
   return (
@@ -158,8 +171,9 @@ function hasObeyed(error: unknown, reason: unknown): boolean {
 }
 
 /**
- * The lease's signal never aborts with the caller's own error. A function that gives up with `abort(error); throw error` would look like
- * one that has obeyed its signal, and every replica would leave in silence.
+ * The lease's signal never aborts with the caller's own error. A function that gives up with
+ * `abort(error); throw error` would look like one that has obeyed its signal, and every replica would leave
+ * in silence.
  */
 function stopReasonOf(signal: AbortSignal | undefined): unknown {
   const cause: unknown = signal?.reason;

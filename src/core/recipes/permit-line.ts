@@ -1,9 +1,10 @@
 /**
  * The callers of one locker that wait for a permit of the same semaphore, in order of arrival.
  *
- * The line queues for a few permits per caller, and its first caller gets whichever is granted. Its requests belong to no
- * caller, and last until it is empty. Different lines pick different permits, so they are served in parallel. A line that
- * doesn't move asks for the gate, whose holder queues for all permits. So nobody starves behind a few long callbacks.
+ * The line queues for a few permits per caller, and its first caller gets whichever is granted. Its requests
+ * belong to no caller, and last until it is empty. Different lines pick different permits, so they are served
+ * in parallel. A line that doesn't move asks for the gate, whose holder queues for all permits. So nobody
+ * starves behind a few long callbacks.
  */
 import type { HeldLease } from "../locker/hold/held-lease.js";
 import { refusalOf } from "../locker/report/acquire-failure.js";
@@ -24,13 +25,18 @@ import { LIMITS } from "../options/limits.js";
 import { outsideCaller } from "../runtime/async-context.js";
 import type { HeldPermit, Permits } from "./permits.js";
 
-/** How many locks a line queues for per caller, and how long it must stand still before it asks for the gate. */
+/**
+ * How many locks a line queues for per caller, and how long it must stand still before it asks for the gate.
+ */
 const LINE = {
   permit: { queues: 4, stuckMs: 50 },
   // Readers only wait at the gate, which keeps them in order with writers.
   slot: { queues: 0, stuckMs: 0 },
 };
-/** The gate's holder tries this many locks first. After a write, all slots are free, and queuing would win them all. */
+/**
+ * The gate's holder tries this many locks first. After a write, all slots are free, and queuing would win
+ * them all.
+ */
 const GATE_TRIES = 2;
 const ANSWER_ROUND_TRIPS = 3;
 
@@ -75,7 +81,10 @@ export class PermitLine {
     return this.#requests.has(permit) && this.#waiters.size > 0;
   }
 
-  /** Resolves to undefined at the end of the wait. Rejects after an abort, or with an error that makes waiting pointless. */
+  /**
+   * Resolves to undefined at the end of the wait. Rejects after an abort, or with an error that makes waiting
+   * pointless.
+   */
   async wait(options: ResolvedAcquire, wait: Wait): Promise<HeldPermit | undefined> {
     const { core } = this.#permits.context;
     const closing = core.drain.closingFor(options);
@@ -164,8 +173,9 @@ export class PermitLine {
     await request;
     this.#requests.delete(permit);
 
-    // Over time, all requests would end up at permits that are held for hours. So the line queues again for one that changes
-    // hands. If it keeps moving it never asks for the gate, so it also tries one more permit.
+    // Over time, all requests would end up at permits that are held for hours. So the line queues again for
+    // one that changes hands. If it keeps moving it never asks for the gate, so it also tries one more
+    // permit.
     if (wasGranted && this.#permits.unit === "permit") {
       void this.#request(permit, this.#life.signal);
       void this.#request(this.#others()[0], this.#life.signal, 0);

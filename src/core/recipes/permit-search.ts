@@ -1,6 +1,6 @@
 /**
- * What the concurrent callers of one locker know about the permits of a semaphore. Without it, 50 callers would all try
- * the same permit first, and the last of them would be rejected while most permits are free.
+ * What the concurrent callers of one locker know about the permits of a semaphore. Without it, 50 callers
+ * would all try the same permit first, and the last of them would be rejected while most permits are free.
  */
 import { LockHeldError } from "../errors/errors.js";
 import type { Wait } from "../locker/time/wait.js";
@@ -15,7 +15,10 @@ import type { RecipeContext } from "./recipe.js";
 const searchesOf = new WeakMap<RecipeContext, Map<string, PermitSearch>>();
 
 export class PermitSearch {
-  /** A permit moves to the back when it is asked for, and to the front when it is won. Unless it is still held, it is then the best bet. */
+  /**
+   * A permit moves to the back when it is asked for, and to the front when it is won. Unless it is still
+   * held, it is then the best bet.
+   */
   readonly byChance: number[];
   readonly #permits: Permits;
   #callers = 0;
@@ -50,8 +53,9 @@ export class PermitSearch {
   }
 
   /**
-   * Callers share a line if they would send the same request, so that a grant suits any of them. Without wait queues there are no
-   * tickets to share, and it is each newcomer's requests that find a released permit between two polls.
+   * Callers share a line if they would send the same request, so that a grant suits any of them. Without wait
+   * queues there are no tickets to share, and it is each newcomer's requests that find a released permit
+   * between two polls.
    */
   lineFor(options: ResolvedAcquire): PermitLine {
     const polls = this.#permits.context.core.membership.areEnough((each) => each.lacksWaitQueue);

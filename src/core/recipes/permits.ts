@@ -1,6 +1,7 @@
 /**
  * A group of exclusive locks, `name#unit-1` and so on. Semaphores and read/write locks are built on it, with
- * `acquire-any.ts` and `acquire-all.ts`. One more lock, the gate, lets one caller at a time wait for all of them.
+ * `acquire-any.ts` and `acquire-all.ts`. One more lock, the gate, lets one caller at a time wait for all of
+ * them.
  */
 import { AbortedError, LockHeldError } from "../errors/errors.js";
 import type { HeldLease } from "../locker/hold/held-lease.js";
@@ -20,7 +21,10 @@ interface PermitNames {
   readonly count: number;
 }
 
-/** A dead waiter keeps the gate until it expires. But a vote only gets half of the TTL, so slow servers can't grant a shorter one. */
+/**
+ * A dead waiter keeps the gate until it expires. But a vote only gets half of the TTL, so slow servers can't
+ * grant a shorter one.
+ */
 const MAX_GATE_TTL_MS = 5_000;
 
 export class Permits {
@@ -30,7 +34,10 @@ export class Permits {
   readonly gate: string;
   /** The numbers of the permits, from 1. */
   readonly all: readonly number[];
-  /** The same, from the most to the least likely to be free. They start in random order; see `permit-search.ts`. */
+  /**
+   * The same, from the most to the least likely to be free. They start in random order; see
+   * `permit-search.ts`.
+   */
   readonly byChance: number[] = [];
 
   constructor(context: RecipeContext, { name, unit, count }: PermitNames) {
@@ -52,7 +59,10 @@ export class Permits {
     return Object.assign(this.context.hold(acquired, options), { permit });
   }
 
-  /** Runs `work` while holding the gate. The renewal worker must not keep that, or a blocked process would hold up others. */
+  /**
+   * Runs `work` while holding the gate. The renewal worker must not keep that, or a blocked process would
+   * hold up others.
+   */
   async behindGate<T>(
     options: ResolvedAcquire & { readonly caller: "internal" | "permitLine" },
     wait: Wait,

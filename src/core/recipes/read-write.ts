@@ -1,6 +1,6 @@
 /**
- * A read/write lock, built from a fixed number of exclusive locks called slots. A reading process takes one slot,
- * which all of its readers share. A writer takes all slots.
+ * A read/write lock, built from a fixed number of exclusive locks called slots. A reading process takes one
+ * slot, which all of its readers share. A writer takes all slots.
  */
 import { LockHeldError, type LeaseLostError, type LossReason } from "../errors/errors.js";
 import { optionNames } from "../errors/validate.js";
@@ -22,15 +22,17 @@ import { foundAround, runAround } from "./reentrant.js";
 import { joinLeases } from "./several-keys.js";
 
 /**
- * Options for `withRead` and `withWrite`. They default to the locker's options. The readers of one locker share a lock,
- * which has the `ttlMs` and `label` of the first.
+ * Options for `withRead` and `withWrite`. They default to the locker's options. The readers of one locker
+ * share a lock, which has the `ttlMs` and `label` of the first.
  */
 export type ReadWriteOptions = Pick<
   CallbackOptions,
   "ttlMs" | "waitMs" | "callbackTimeoutMs" | "signal" | "label"
 >;
 
-/** A reader's lease. It has no token, because a later reader's token could be lower than an earlier writer's. */
+/**
+ * A reader's lease. It has no token, because a later reader's token could be lower than an earlier writer's.
+ */
 export type ReadLease = Pick<Lease, "key" | "signal" | "remainingMs" | "assertHeld">;
 
 /** A writer's lease. Its token is higher than those of all earlier writers, so guards can check it. */
@@ -42,26 +44,30 @@ type ReadCallback<T> = (lease: ReadLease) => T | Promise<T>;
 type WriteCallback<T> = (lease: WriteLease) => T | Promise<T>;
 
 /**
- * Admits many readers or one writer, across all hosts. It doesn't exclude a plain lock or a semaphore of the same name.
+ * Admits many readers or one writer, across all hosts. It doesn't exclude a plain lock or a semaphore of the
+ * same name.
  */
 export interface ReadWriteLock {
   /**
-   * Runs `callback` while no writer holds the lock. At most 16 processes can read at once, and any others wait. Settles as
-   * {@link Locker.withLock} does. If called inside `withWrite` on the same lock, it rejects with `LOCK_HELD`
-   * immediately.
+   * Runs `callback` while no writer holds the lock. At most 16 processes can read at once, and any others
+   * wait. Settles as {@link Locker.withLock} does. If called inside `withWrite` on the same lock, it rejects
+   * with `LOCK_HELD` immediately.
    */
   withRead<T>(callback: ReadCallback<T>): Promise<T>;
   withRead<T>(options: ReadWriteOptions, callback: ReadCallback<T>): Promise<T>;
   /**
-   * Runs `callback` while no other reader or writer holds the lock. This acquires and renews 16 locks. If called inside
-   * `withRead` or `withWrite` on the same lock, it rejects with `LOCK_HELD` immediately, because waiting would
-   * deadlock.
+   * Runs `callback` while no other reader or writer holds the lock. This acquires and renews 16 locks. If
+   * called inside `withRead` or `withWrite` on the same lock, it rejects with `LOCK_HELD` immediately,
+   * because waiting would deadlock.
    */
   withWrite<T>(callback: WriteCallback<T>): Promise<T>;
   withWrite<T>(options: ReadWriteOptions, callback: WriteCallback<T>): Promise<T>;
 }
 
-/** **Never change this.** A writer that takes fewer slots than other clients use wouldn't exclude their readers. */
+/**
+ * **Never change this.** A writer that takes fewer slots than other clients use wouldn't exclude their
+ * readers.
+ */
 export const SLOTS = 16;
 const KNOWN = optionNames<ReadWriteOptions>({
   ttlMs: true,
@@ -125,8 +131,8 @@ export function createReadWriteLock(
         const outer = around();
         await context.runCall(name, resolved, async (wait) => {
           if (outer !== undefined && outer.slot === undefined) throw blocksItself(name);
-          // A nested read shares the outer read's slot. If it queued behind a writer that is waiting for the outer
-          // read, all three would deadlock.
+          // A nested read shares the outer read's slot. If it queued behind a writer that is waiting for the
+          // outer read, all three would deadlock.
           slot = outer?.slot?.isInUse === true ? outer.slot.join() : await readers.enter(resolved, wait);
           return slot.lease;
         });

@@ -12,7 +12,10 @@ import { acquireAny } from "./acquire-any.js";
 import type { Permits } from "./permits.js";
 import type { RecipeContext } from "./recipe.js";
 
-/** New readers may join a slot for this long. After that the process checks for a waiting writer, which costs one read. */
+/**
+ * New readers may join a slot for this long. After that the process checks for a waiting writer, which costs
+ * one read.
+ */
 const ADMIT_MS = 25;
 
 /** A lease and its number of readers. The last reader releases it. */
@@ -41,7 +44,10 @@ export class Slot {
   }
 }
 
-/** A reader that relies on another one. It receives the slot, the other reader's refusal, or nothing if it must start over. */
+/**
+ * A reader that relies on another one. It receives the slot, the other reader's refusal, or nothing if it
+ * must start over.
+ */
 type Follower = (result: Slot | Error | undefined) => void;
 
 export class Readers {
@@ -50,7 +56,10 @@ export class Readers {
   readonly #context: RecipeContext;
   readonly #slots: Permits;
   #slot: Slot | undefined;
-  /** One reader acquires a slot for all that still wait, and one makes the last attempt for all whose wait is over. */
+  /**
+   * One reader acquires a slot for all that still wait, and one makes the last attempt for all whose wait is
+   * over.
+   */
   readonly #followers = new Map<"waiting" | "last", Set<Follower>>();
 
   constructor(name: string, slots: Permits, context: RecipeContext) {
@@ -102,8 +111,8 @@ export class Readers {
   }
 
   /**
-   * Lets readers join the current slot for a while longer, unless a writer is waiting. Otherwise a steady stream of
-   * overlapping readers would keep the slot forever, and writers would starve.
+   * Lets readers join the current slot for a while longer, unless a writer is waiting. Otherwise a steady
+   * stream of overlapping readers would keep the slot forever, and writers would starve.
    */
   async #joinOld(options: ResolvedAcquire): Promise<Slot | undefined> {
     const slot = this.#slot;

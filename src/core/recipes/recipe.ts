@@ -66,7 +66,10 @@ export function optionsAndCallback<Options extends object, Callback extends (...
   );
 }
 
-/** Waits for a call's own releases, unless it is interrupted. Otherwise its next request could find a key held by itself. */
+/**
+ * Waits for a call's own releases, unless it is interrupted. Otherwise its next request could find a key held
+ * by itself.
+ */
 export function awaitReleases(
   { system, closing }: LockerCore,
   { signal }: ResolvedAcquire,
@@ -76,9 +79,10 @@ export function awaitReleases(
 }
 
 /**
- * Waits for the releases of a call that is about to reject with `error`. Its thread may go to sleep afterwards, as in a thread pool or a
- * serverless function, and a release that hadn't left yet would block its key until it expired. Only a refusal shows that the
- * backends are answering, so an abort or an outage waits only briefly.
+ * Waits for the releases of a call that is about to reject with `error`. Its thread may go to sleep
+ * afterwards, as in a thread pool or a serverless function, and a release that hadn't left yet would block
+ * its key until it expired. Only a refusal shows that the backends are answering, so an abort or an outage
+ * waits only briefly.
  */
 export async function awaitLastReleases(
   core: LockerCore,

@@ -1,6 +1,6 @@
 /**
- * Reentrancy: an inner `withLock` borrows the lease of an outer call that holds its key. The outer call is found
- * through `AsyncLocalStorage`, so callers needn't pass anything along.
+ * Reentrancy: an inner `withLock` borrows the lease of an outer call that holds its key. The outer call is
+ * found through `AsyncLocalStorage`, so callers needn't pass anything along.
  */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { formatValue, LockHeldError, type LocalLease } from "../errors/errors.js";
@@ -63,9 +63,14 @@ export class ReentrantCall {
   readonly outer: CallByKey;
   /** Its own leases, and those that it borrows. */
   readonly #leases = new Map<string, HeldLease>();
-  /** Undoes everything: releases its own leases, leaves its lenders, and gives up its places in their queues. */
+  /**
+   * Undoes everything: releases its own leases, leaves its lenders, and gives up its places in their queues.
+   */
   readonly #cleanups: (() => unknown)[] = [];
-  /** Inner calls that borrow the same key take turns. Otherwise `Promise.all` would run them without exclusion. */
+  /**
+   * Inner calls that borrow the same key take turns. Otherwise `Promise.all` would run them without
+   * exclusion.
+   */
   readonly #borrowers: LocalQueue;
   /** Counts the callback and its borrowers. The last one to leave releases the leases. */
   #users = 1;
@@ -88,7 +93,8 @@ export class ReentrantCall {
       return lender === undefined ? [] : [{ key, lender }];
     });
 
-    // This must happen before the first `await`, during which the lender's callback could finish and release the lock.
+    // This must happen before the first `await`, during which the lender's callback could finish and release
+    // the lock.
     for (const { key, lender } of borrowed) {
       lender.#users++;
       lender.#loans.set(this, key);
@@ -137,8 +143,9 @@ export class ReentrantCall {
   }
 
   /**
-   * An event listener inherits the callback's async context, so it borrows the lease and runs beside the callback. Both have the same
-   * token, so no guard notices. A callback that throws gets no warning, since `Promise.all` rejects before its other calls end.
+   * An event listener inherits the callback's async context, so it borrows the lease and runs beside the
+   * callback. Both have the same token, so no guard notices. A callback that throws gets no warning, since
+   * `Promise.all` rejects before its other calls end.
    */
   #warnOfOpenLoan(): void {
     const [key] = this.#loans.values();

@@ -19,8 +19,9 @@ import { checkName, optionsAndCallback, type RecipeContext } from "./recipe.js";
 /** Options for `locker.semaphore`. */
 export interface SemaphoreOptions {
   /**
-   * The number of permits, an integer from 1 to 100. All clients should use the same value. If they don't, the
-   * largest value applies, without a warning. So a lower limit only takes effect once every client has it.
+   * The number of permits, an integer from 1 to 100. All clients should use the same value. If they don't,
+   * the largest value applies, without a warning. So a lower limit only takes effect once every client has
+   * it.
    */
   readonly permits: number;
 }
@@ -28,25 +29,28 @@ export interface SemaphoreOptions {
 /** The lease of one permit. */
 export interface PermitLease extends Lease {
   /**
-   * The permit's number, starting at 1. No two holders have the same number at once, so you can use it to select a port
-   * or a device. {@link Lease.token} only increases within one permit. {@link Lease.key} names that permit, so guards
-   * compare the right tokens.
+   * The permit's number, starting at 1. No two holders have the same number at once, so you can use it to
+   * select a port or a device. {@link Lease.token} only increases within one permit. {@link Lease.key} names
+   * that permit, so guards compare the right tokens.
    */
   readonly permit: number;
 }
 
 /**
- * Limits the number of concurrent holders across all hosts. It doesn't exclude a plain lock or a read/write lock of the same
- * name.
+ * Limits the number of concurrent holders across all hosts. It doesn't exclude a plain lock or a read/write
+ * lock of the same name.
  */
 export interface Semaphore {
   /**
-   * Runs `callback` with a permit, renews the lease while it runs, and releases the permit afterwards. Settles as
-   * {@link Locker.withLock} does.
+   * Runs `callback` with a permit, renews the lease while it runs, and releases the permit afterwards.
+   * Settles as {@link Locker.withLock} does.
    */
   withPermit<T>(callback: (lease: PermitLease) => T | Promise<T>): Promise<T>;
   withPermit<T>(options: CallbackOptions, callback: (lease: PermitLease) => T | Promise<T>): Promise<T>;
-  /** Acquires a permit, waiting for up to `waitMs`. Renews the lease and rejects as {@link Locker.acquire} does. */
+  /**
+   * Acquires a permit, waiting for up to `waitMs`. Renews the lease and rejects as {@link Locker.acquire}
+   * does.
+   */
   acquire(options?: AcquireOptions): Promise<PermitLease>;
   /** Resolves to a permit, or to undefined if all are held. Rejects as {@link Locker.tryAcquire} does. */
   tryAcquire(options?: Omit<AcquireOptions, "waitMs">): Promise<PermitLease | undefined>;

@@ -13,25 +13,28 @@ export interface MultiLease extends AsyncDisposable {
   /** The keys in the order in which they were passed, without duplicates. */
   readonly keys: readonly string[];
   /**
-   * The fencing token of each key, in the order of {@link MultiLease.keys}. Each is higher than all earlier tokens
-   * of the same key. Tokens of different keys are not comparable.
+   * The fencing token of each key, in the order of {@link MultiLease.keys}. Each is higher than all earlier
+   * tokens of the same key. Tokens of different keys are not comparable.
    */
   readonly tokens: ReadonlyMap<string, number>;
   /** Aborts as soon as any of the leases is lost, as {@link Lease.signal} does. Its reason names the key. */
   readonly signal: AbortSignal;
-  /** The shortest remaining validity in milliseconds. 0 once any of the leases is lost or released, and Infinity without keys. */
+  /**
+   * The shortest remaining validity in milliseconds. 0 once any of the leases is lost or released, and
+   * Infinity without keys.
+   */
   readonly remainingMs: number;
   /** Throws `LEASE_LOST` unless all keys have at least `forMs` of validity left (default 0). */
   assertHeld(forMs?: number): void;
   /**
-   * Extends all leases to `ttlMs` from now (default: the TTL they were acquired with). Resolves to the shortest
-   * validity in milliseconds. If any extension fails, the call rejects as {@link Lease.extend} does, although the other
-   * leases may have been extended.
+   * Extends all leases to `ttlMs` from now (default: the TTL they were acquired with). Resolves to the
+   * shortest validity in milliseconds. If any extension fails, the call rejects as {@link Lease.extend} does,
+   * although the other leases may have been extended.
    */
   extend(options?: ExtendOptions): Promise<number>;
   /**
-   * Releases all locks. It never rejects, and is safe to call again. Resolves to "released" if all were released, to
-   * "unknown" if too few backends responded for at least one key, and otherwise to "not-owner".
+   * Releases all locks. It never rejects, and is safe to call again. Resolves to "released" if all were
+   * released, to "unknown" if too few backends responded for at least one key, and otherwise to "not-owner".
    */
   release(): Promise<ReleaseOutcome>;
   toJSON(): { readonly leases: readonly LeaseJson[] };

@@ -1,6 +1,7 @@
 /**
- * Decides whether this copy of the package keeps its process alive. Its sockets and background timers never do, since they
- * outlive the work that needs them. See "What keeps the process alive" in docs/internals/connections.md.
+ * Decides whether this copy of the package keeps its process alive. Its sockets and background timers never
+ * do, since they outlive the work that needs them. See "What keeps the process alive" in
+ * docs/internals/connections.md.
  */
 import { outsideCaller } from "./async-context.js";
 import type { Refs } from "../protocol/time.js";
@@ -34,8 +35,8 @@ function startTimer(): void {
 }
 
 /**
- * True if neither a timer nor a server keeps the process alive. No call is pending then, and no lease is held. False if the
- * runtime can't tell.
+ * True if neither a timer nor a server keeps the process alive. No call is pending then, and no lease is
+ * held. False if the runtime can't tell.
  */
 export function mayBeAboutToExit(): boolean {
   // Some runtimes always return an empty list, which this timer reveals.

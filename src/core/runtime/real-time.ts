@@ -1,6 +1,6 @@
 /**
- * The one source of time for lockers, backends and guards. Fake timers in an application's tests don't affect it. If a
- * backend followed them and the locker didn't, a lock would expire under a valid lease.
+ * The one source of time for lockers, backends and guards. Fake timers in an application's tests don't affect
+ * it. If a backend followed them and the locker didn't, a lock would expire under a valid lease.
  */
 
 const realPerformance = unfaked(globalThis, "performance");
@@ -25,8 +25,8 @@ export const realTime = {
 };
 
 /**
- * Call this at import, since a test may install fakes later. If it already has: Jest, Vitest and Sinon all use
- * `@sinonjs/fake-timers`, whose fakes point to a clock that keeps the originals.
+ * Call this at import, since a test may install fakes later. If it already has: Jest, Vitest and Sinon all
+ * use `@sinonjs/fake-timers`, whose fakes point to a clock that keeps the originals.
  */
 export function unfaked<Owner, Name extends keyof Owner & string>(owner: Owner, name: Name): Owner[Name] {
   const fake = owner[name] as { readonly clock?: Record<string, Owner[Name]> } | undefined;

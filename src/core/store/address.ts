@@ -1,13 +1,14 @@
 /**
  * The address of a backend: its server, and the namespace of its records on that server.
  *
- * A member that has lost its data is recognized by its address alone, and gets its vote back. Suppose the members are A,
- * B and C, a worker uses another prefix on A, and the address leaves out the prefix. The worker would take its own empty
- * namespace for the restarted A, and install the membership there. A would then vote twice, so one client could lock a
- * key on A and B while the worker locks it on A and C.
+ * A member that has lost its data is recognized by its address alone, and gets its vote back. Suppose the
+ * members are A, B and C, a worker uses another prefix on A, and the address leaves out the prefix. The
+ * worker would take its own empty namespace for the restarted A, and install the membership there. A would
+ * then vote twice, so one client could lock a key on A and B while the worker locks it on A and C.
  *
- * The opposite mistake only costs availability: a client that has another address for the same place can't restore that
- * member's vote. So if two spellings may or may not mean the same place, they must give different addresses.
+ * The opposite mistake only costs availability: a client that has another address for the same place can't
+ * restore that member's vote. So if two spellings may or may not mean the same place, they must give
+ * different addresses.
  */
 import { resolve } from "node:path";
 
@@ -19,18 +20,21 @@ export type Address = string & { readonly [brand]: true };
 /** Where a backend's records are. */
 export interface Place {
   /**
-   * From {@link serverAt} or {@link serverAtPath}. Undefined if the adapter can't tell, as with a custom transport. The
-   * backend's name then stands in for it.
+   * From {@link serverAt} or {@link serverAtPath}. Undefined if the adapter can't tell, as with a custom
+   * transport. The backend's name then stands in for it.
    */
   readonly server: string | undefined;
   /**
-   * Every setting that selects records on that server, such as a database, a table or a prefix, with the defaults filled
-   * in. It is empty only if the server has a single namespace.
+   * Every setting that selects records on that server, such as a database, a table or a prefix, with the
+   * defaults filled in. It is empty only if the server has a single namespace.
    */
   readonly namespace: readonly (string | number)[];
 }
 
-/** Creates the address of a backend. It must contain no secret, and be the same in all clients that use this place. */
+/**
+ * Creates the address of a backend. It must contain no secret, and be the same in all clients that use this
+ * place.
+ */
 export function addressOf({ server = "", namespace }: Place): Address {
   return `${server} ${JSON.stringify(namespace)}` as Address;
 }
@@ -44,11 +48,17 @@ export function withServer(address: Address, server: string): Address {
 export interface ServerNode {
   readonly host: string;
   readonly port: number;
-  /** The client's TLS option of that name. A proxy may pick the server by it (SNI). Ignored unless it is a string. */
+  /**
+   * The client's TLS option of that name. A proxy may pick the server by it (SNI). Ignored unless it is a
+   * string.
+   */
   readonly servername?: unknown;
 }
 
-/** Identifies a server by its host and port, or a cluster by those of its nodes. Order and letter case don't matter. */
+/**
+ * Identifies a server by its host and port, or a cluster by those of its nodes. Order and letter case don't
+ * matter.
+ */
 export function serverAt(...nodes: readonly ServerNode[]): string {
   const names = nodes.map(({ host, port, servername }) => {
     const name = plainHost(typeof servername === "string" && servername !== "" ? servername : host);

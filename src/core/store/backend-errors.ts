@@ -170,7 +170,10 @@ export function prefixAdvice(prefix: string): AccessAdvice {
   };
 }
 
-/** Returns a `catch` handler that falls back to `value` if permission was denied, or the error has one of `codes`. */
+/**
+ * Returns a `catch` handler that falls back to `value` if permission was denied, or the error has one of
+ * `codes`.
+ */
 export function orDenied<T>(value: T, ...codes: readonly BackendErrorCode[]): (error: unknown) => T {
   return (error) => {
     const isDenied =

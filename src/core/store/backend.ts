@@ -1,6 +1,6 @@
 /**
- * The interfaces between the locker and its backends. A backend is one independent store that votes, and an adapter
- * creates one from the user's client.
+ * The interfaces between the locker and its backends. A backend is one independent store that votes, and an
+ * adapter creates one from the user's client.
  *
  * An adapter only implements `Store` (`store.ts`). The locker talks to a `BackendSession`, which has a single
  * implementation for all stores (`session.ts`).
@@ -27,7 +27,10 @@ export type * from "./replies.js";
 /** How a locker treats a backend that may have lost its data. See `docs/operating/restarts.md`. */
 export type RestartGuard = "auto" | "strict" | "off";
 
-/** The settings that all clients must share. A backend rejects a client whose `maxValidityMs` or durability differs. */
+/**
+ * The settings that all clients must share. A backend rejects a client whose `maxValidityMs` or durability
+ * differs.
+ */
 export interface Deployment {
   /** How many backends this client is configured with. */
   readonly backends: number;
@@ -53,24 +56,27 @@ export interface Capabilities {
   /** The clock that expires locks. A wall clock can be stepped; a monotonic clock can't. */
   readonly expiryClock: "wall" | "monotonic";
   /**
-   * True if a lock's expiry may be written by one host's wall clock and checked against another's, as with an agent
-   * on each host or after a failover. If the second clock is ahead, the lock would expire early, so the locker adds
-   * `clockSkewMs` to every TTL. Default false.
+   * True if a lock's expiry may be written by one host's wall clock and checked against another's, as with an
+   * agent on each host or after a failover. If the second clock is ahead, the lock would expire early, so the
+   * locker adds `clockSkewMs` to every TTL. Default false.
    */
   readonly severalClocks?: boolean | undefined;
-  /** True if the server only reads the time of day when it starts, so that NTP can't correct it. Default false. */
+  /**
+   * True if the server only reads the time of day when it starts, so that NTP can't correct it. Default
+   * false.
+   */
   readonly readsClockAtStart?: boolean | undefined;
   /** True if acknowledged writes survive an ordinary restart. */
   readonly durable: boolean;
   /**
-   * How long the backend may be unavailable during a leader election or routine maintenance, in milliseconds. If the
-   * quorum depends on this backend, the default `ttlMs` is raised to twice this value, up to 30,000, so that leases
-   * survive that outage. Default 0.
+   * How long the backend may be unavailable during a leader election or routine maintenance, in milliseconds.
+   * If the quorum depends on this backend, the default `ttlMs` is raised to twice this value, up to 30,000,
+   * so that leases survive that outage. Default 0.
    */
   readonly failoverMs?: number | undefined;
   /**
-   * True when {@link BackendSession.quarantine} rewrites every record, so that its duration grows with the number of
-   * keys. The store must then enforce its own timeout on each request. Default false.
+   * True when {@link BackendSession.quarantine} rewrites every record, so that its duration grows with the
+   * number of keys. The store must then enforce its own timeout on each request. Default false.
    */
   readonly quarantineRewritesKeys?: boolean | undefined;
   /** True if {@link BackendSession.list} is supported. */
@@ -78,18 +84,20 @@ export interface Capabilities {
   /** True if the backend notifies waiters; see {@link BackendSession.watch}. Default false. */
   readonly wakes?: boolean | undefined;
   /**
-   * True if a ticket costs the backend a write of its own. Waiters then avoid its wait queue while another member's can keep the
-   * order. Default false.
+   * True if a ticket costs the backend a write of its own. Waiters then avoid its wait queue while another
+   * member's can keep the order. Default false.
    */
   readonly costlyWaitQueue?: boolean | undefined;
-  /** True only for `noop()`. It provides no mutual exclusion, so it must be the only backend. Default false. */
+  /**
+   * True only for `noop()`. It provides no mutual exclusion, so it must be the only backend. Default false.
+   */
   readonly grantsEverything?: boolean | undefined;
   /** True if the backend can't store the membership, so it must be the only backend. Default false. */
   readonly decidesAlone?: boolean | undefined;
   /**
-   * True only if the store lives in this thread's memory, and no other process can reach it. It then can't lose its
-   * locks while their holders live on, so a bootstrap skips its safety pause. Shared memory, a file or a server on the
-   * same host doesn't qualify. Default false.
+   * True only if the store lives in this thread's memory, and no other process can reach it. It then can't
+   * lose its locks while their holders live on, so a bootstrap skips its safety pause. Shared memory, a file
+   * or a server on the same host doesn't qualify. Default false.
    */
   readonly inProcess?: boolean | undefined;
   /** The number of round trips needed to acquire a free key on a warm connection. Informational. */
@@ -97,8 +105,8 @@ export interface Capabilities {
 }
 
 /**
- * Identifies the backend that sent a reply. The session reuses the object until a field changes, so it can be compared
- * by identity.
+ * Identifies the backend that sent a reply. The session reuses the object until a field changes, so it can be
+ * compared by identity.
  */
 export interface BackendIdentity {
   /** Identifies the server process or the store. Two backends with the same id are the same server. */
@@ -132,22 +140,30 @@ export interface Quarantined {
   /** The length that the quarantine was given, by whichever client started it. */
   readonly quarantineMs: number;
   /**
-   * In reply to an acquire, if another owner holds the key: the milliseconds until that lock expires. A backend
-   * without a membership may omit it.
+   * In reply to an acquire, if another owner holds the key: the milliseconds until that lock expires. A
+   * backend without a membership may omit it.
    */
   readonly lockedMs?: number | undefined;
   /** The id of the deployment that the backend stored when its quarantine began, if any. */
   readonly deploymentBefore?: string | undefined;
-  /** A client bootstrapped the backend and left its quarantine running, because a server may have just restarted. */
+  /**
+   * A client bootstrapped the backend and left its quarantine running, because a server may have just
+   * restarted.
+   */
   readonly isStartup?: true | undefined;
   /** See `StoreState.uptimeMs`. */
   readonly uptimeMs?: number | undefined;
-  /** In reply to a peek: no client has used the backend since its data loss, so `remainingMs` isn't running down yet. */
+  /**
+   * In reply to a peek: no client has used the backend since its data loss, so `remainingMs` isn't running
+   * down yet.
+   */
   readonly hasNotStarted?: true | undefined;
   readonly identity: BackendIdentity;
 }
 
-/** Acquiring is idempotent: if the owner already holds the lock, it gets the same fence and nothing changes. */
+/**
+ * Acquiring is idempotent: if the owner already holds the lock, it gets the same fence and nothing changes.
+ */
 export type AcquireReply =
   | { readonly kind: "granted"; readonly fence: bigint; readonly identity: BackendIdentity }
   | {
@@ -193,37 +209,49 @@ export interface Waiting {
 export type StatusReply = { readonly kind: "in-service"; readonly identity: BackendIdentity } | Quarantined;
 
 /**
- * "unused": the backend has no metadata record. Either it has never been used for locks, or it has lost all its
- * data.
+ * "unused": the backend has no metadata record. Either it has never been used for locks, or it has lost all
+ * its data.
  */
 export type PeekReply = StatusReply | { readonly kind: "unused"; readonly uptimeMs?: number | undefined };
 
 /**
  * One locker's connection to one store.
  *
- * Every operation is atomic on the store. Acquire and extend are also conditional on the metadata record. Methods
- * may be called concurrently and never wait for each other; it is the locker that limits concurrency.
+ * Every operation is atomic on the store. Acquire and extend are also conditional on the metadata record.
+ * Methods may be called concurrently and never wait for each other; it is the locker that limits concurrency.
  *
- * Every method rejects with a `BackendError` if the backend doesn't respond or refuses the request. A rejected
- * operation may still be executed later. Nothing more is sent for one whose `caller` has given up; see `caller.ts`.
+ * Every method rejects with a `BackendError` if the backend doesn't respond or refuses the request. A
+ * rejected operation may still be executed later. Nothing more is sent for one whose `caller` has given up;
+ * see `caller.ts`.
  */
 export interface BackendSession {
   acquire(request: AcquireRequest, caller?: Caller): Promise<AcquireReply>;
   extend(request: ExtendRequest, caller?: Caller): Promise<ExtendReply>;
   /**
-   * Releases a lock. A caller that keeps waiting after a failed attempt passes its `ticket`. If the release frees a
-   * lock, the ticket joins the wait queue before the backend chooses the next waiter. A backend without wake-ups
-   * ignores the ticket.
+   * Releases a lock. A caller that keeps waiting after a failed attempt passes its `ticket`. If the release
+   * frees a lock, the ticket joins the wait queue before the backend chooses the next waiter. A backend
+   * without wake-ups ignores the ticket.
    */
   release(key: string, owner: string, ticket?: Ticket): Promise<ReleaseReply>;
-  /** Deletes the lock regardless of its owner, and keeps the counter. Resolves to true if there was a lock. */
+  /**
+   * Deletes the lock regardless of its owner, and keeps the counter. Resolves to true if there was a lock.
+   */
   forceRelease(key: string, caller?: Caller): Promise<boolean>;
   inspect(key: string, caller?: Caller): Promise<KeyRecord>;
-  /** Lists keys with a live lock. Rejects with `BACKEND_UNSUPPORTED` unless {@link Capabilities.lists} is true. */
+  /**
+   * Lists keys with a live lock. Rejects with `BACKEND_UNSUPPORTED` unless {@link Capabilities.lists} is
+   * true.
+   */
   list(request: ListRequest): Promise<ListPage>;
-  /** Raises the counter of a key to at least `token`, and resolves to its new value. The counter never decreases. */
+  /**
+   * Raises the counter of a key to at least `token`, and resolves to its new value. The counter never
+   * decreases.
+   */
   raiseCounter(key: string, token: bigint, caller?: Caller): Promise<bigint>;
-  /** False if the adapter only implements locks. The requests of `jobTexts` then fail with `BACKEND_UNSUPPORTED`. */
+  /**
+   * False if the adapter only implements locks. The requests of `jobTexts` then fail with
+   * `BACKEND_UNSUPPORTED`.
+   */
   readonly storesJobs: boolean;
   readonly jobTexts: JobTexts;
   /** Reports whether the backend votes. Writes the metadata record if it is missing. */
@@ -231,31 +259,32 @@ export interface BackendSession {
   /** Like `status`, but read-only: it creates no metadata record, table or directory. */
   peek(caller?: Caller): Promise<PeekReply>;
   /**
-   * Ends the quarantine, unless the incarnation has changed. Also stores `membership`, a string without spaces, if the
-   * backend has none yet. Resolves to the resulting status.
+   * Ends the quarantine, unless the incarnation has changed. Also stores `membership`, a string without
+   * spaces, if the backend has none yet. Resolves to the resulting status.
    */
   endQuarantine(
     incarnation: string,
     how?: { readonly membership?: string | undefined },
   ): Promise<StatusReply>;
   /**
-   * Installs a membership, unless the incarnation has changed. A backend accepts its first membership, and later
-   * versions of it (see `afterInstall` in `protocol/membership.ts`). Resolves to the resulting status.
+   * Installs a membership, unless the incarnation has changed. A backend accepts its first membership, and
+   * later versions of it (see `afterInstall` in `protocol/membership.ts`). Resolves to the resulting status.
    */
   installMembership(incarnation: string, membership: string, options?: InstallOptions): Promise<StatusReply>;
   /** Applies one step of a reconfiguration; see `protocol/reconfiguration.ts`. */
   updateMembership(update: MembershipUpdate, caller?: Caller): Promise<MembershipUpdateReply>;
   /**
-   * Persists the backend's data. Resolves to false while the write is in progress, and to true once a restart can no
-   * longer bring back data from before the first call. Rejects with the reason if that is impossible. Absent if a
-   * restart never brings back old data.
+   * Persists the backend's data. Resolves to false while the write is in progress, and to true once a restart
+   * can no longer bring back data from before the first call. Rejects with the reason if that is impossible.
+   * Absent if a restart never brings back old data.
    */
   save?(): Promise<boolean>;
   /**
    * Starts a new incarnation in quarantine. Use it after restoring a backup, which a backend can't detect by
    * itself. Locks and counters are kept, and a metadata record with other settings is replaced.
    *
-   * Rejects with `BACKEND_UNSUPPORTED` if the store can't hold a metadata record, or under `restartGuard: "off"`.
+   * Rejects with `BACKEND_UNSUPPORTED` if the store can't hold a metadata record, or under
+   * `restartGuard: "off"`.
    */
   quarantine(caller?: Caller): Promise<Quarantined>;
   /** Checks the server's version, role, durability, eviction policy, permissions and clock. Read-only. */
@@ -265,16 +294,18 @@ export interface BackendSession {
   /**
    * Subscribes to wake-ups, and returns a function that unsubscribes. Absent if the backend has no wake-ups.
    *
-   * When a lock is freed, the backend briefly reserves the key for the first ticket in the wait queue and wakes
-   * that waiter (`inMs` is 0). In case the first waiter is dead, the second is asked to retry when the reservation
-   * expires. Meanwhile all other clients get "held". Wake-ups may be lost.
+   * When a lock is freed, the backend briefly reserves the key for the first ticket in the wait queue and
+   * wakes that waiter (`inMs` is 0). In case the first waiter is dead, the second is asked to retry when the
+   * reservation expires. Meanwhile all other clients get "held". Wake-ups may be lost.
    */
   watch?(listener: (ticket: string, inMs: number) => void): () => void;
   /** False without `watch`, and once wake-ups have turned out not to work, as behind a pooler. */
   readonly hasWaitQueue?: boolean;
   /** Absent if the backend needs no connection, or doesn't report on it. */
   readonly connectivity?: Connectivity | undefined;
-  /** Removes a ticket from the wait queue and gives up its reservation. Absent if the backend has no wake-ups. */
+  /**
+   * Removes a ticket from the wait queue and gives up its reservation. Absent if the backend has no wake-ups.
+   */
   leave?(key: string, ticket: string): Promise<void>;
   /** Closes what the adapter opened itself; never the caller's client. */
   close(): Promise<void>;
@@ -299,8 +330,8 @@ export interface JobTexts<Version = unknown> {
   /** The store's wall clock at a read, or this host's if the store has none. */
   wallOf(seen: Read<Version>): ClockReading;
   /**
-   * How long the backend had gone without losing data at a read. Writes the metadata record if it is missing. Resolves to
-   * undefined if the store must be read again.
+   * How long the backend had gone without losing data at a read. Writes the metadata record if it is missing.
+   * Resolves to undefined if the store must be read again.
    */
   intactForMs(seen: Read<Version>): Promise<number | undefined>;
 }
@@ -320,15 +351,18 @@ export interface BackendData {
   readonly options: object;
 }
 
-/** One independent store that votes. An adapter's factory function creates it, and each locker opens it separately. Only `kind` and `name` are stable; the other members belong to `quorum-lock/adapter`. */
+/**
+ * One independent store that votes. An adapter's factory function creates it, and each locker opens it
+ * separately. Only `kind` and `name` are stable; the other members belong to `quorum-lock/adapter`.
+ */
 export interface Backend {
   /** The name of the adapter, such as "redis". */
   readonly kind: string;
   /** The name in messages and logs. It must be unique within a locker. */
   readonly name: string;
   /**
-   * The server and the namespace of the records, from `addressOf`. If it leaves out a setting that decides where the
-   * records are, two clients that differ in that setting can hold the same lock.
+   * The server and the namespace of the records, from `addressOf`. If it leaves out a setting that decides
+   * where the records are, two clients that differ in that setting can hold the same lock.
    */
   readonly address: Address;
   readonly capabilities: Capabilities;
@@ -336,8 +370,8 @@ export interface Backend {
   readonly client: object;
   /**
    * Describes the backend as plain data, so that the renewal worker can open it with a client of its own
-   * (`config/reopen.ts`). Settings that contain a function, such as a password callback, can't be sent to a worker.
-   * Unless a quorum of the backends can be opened there, the locker warns with `NO_RENEWAL_WORKER`.
+   * (`config/reopen.ts`). Settings that contain a function, such as a password callback, can't be sent to a
+   * worker. Unless a quorum of the backends can be opened there, the locker warns with `NO_RENEWAL_WORKER`.
    */
   readonly asData?: (() => BackendData) | undefined;
   /** The user knows that this backend protects nothing, and wants no warning. @internal */

@@ -1,6 +1,6 @@
 /**
- * Combines the operations of one turn of the event loop into a single request, together with any that arrived while
- * all connections were busy. A lone operation doesn't wait for the end of the turn.
+ * Combines the operations of one turn of the event loop into a single request, together with any that arrived
+ * while all connections were busy. A lone operation doesn't wait for the end of the turn.
  */
 import type { Turn } from "../protocol/time.js";
 import { realTime } from "../runtime/real-time.js";
@@ -118,7 +118,9 @@ export function stillWanted<Op>(backend: string, queued: readonly Queued<Op>[]):
   });
 }
 
-/** Takes the oldest operation and all that fit with it. Operations with the same exclusive key stay in order. */
+/**
+ * Takes the oldest operation and all that fit with it. Operations with the same exclusive key stay in order.
+ */
 function takeBatch<Op, Each extends Queued<Op>>(
   waiting: readonly Each[],
   {

@@ -76,7 +76,8 @@ export function batched<Version>(
         writeOne(store, write, condition));
       if (outcome !== "unknown") return outcome;
 
-      // Merging a job record twice does no harm, but a second forced release could free the next holder's lock.
+      // Merging a job record twice does no harm, but a second forced release could free the next holder's
+      // lock.
       if (write.kind === "job") return "conflict";
       const detail = "a batch of writes took effect in part, and it is unknown whether this write did";
       throw new BackendError("BACKEND_REFUSED", { backend, detail });
@@ -147,7 +148,10 @@ function bothCreateOrReplace(one: Write<unknown>, other: Write<unknown>): boolea
   return (one.version === undefined) === (other.version === undefined);
 }
 
-/** A store checks the condition of a batch's first write on behalf of all, except for each record's own version. */
+/**
+ * A store checks the condition of a batch's first write on behalf of all, except for each record's own
+ * version.
+ */
 function haveSameCondition(one: Condition<unknown>, other: Condition<unknown>): boolean {
   return (
     one.underMetadata === other.underMetadata &&
@@ -159,8 +163,9 @@ function haveSameCondition(one: Condition<unknown>, other: Condition<unknown>): 
 /**
  * A safety rule: two writes only share a batch if the server lost no data between their reads.
  *
- * Suppose a client reads key 1, the server loses its data and is quarantined, and the client then reads key 2. If the
- * write of key 1 shared a batch that checks the newer metadata record, it would grant a lock during the quarantine.
+ * Suppose a client reads key 1, the server loses its data and is quarantined, and the client then reads
+ * key 2. If the write of key 1 shared a batch that checks the newer metadata record, it would grant a lock
+ * during the quarantine.
  */
 function hasNoDataLossBetween(one: Read<unknown>, other: Read<unknown>): boolean {
   return (
@@ -171,8 +176,8 @@ function hasNoDataLossBetween(one: Read<unknown>, other: Read<unknown>): boolean
 }
 
 /**
- * If a batch of reads finds the metadata record missing or stale, each of its callers wants to replace it. Only one of
- * those swaps could succeed, so the others wait for it, and report a conflict.
+ * If a batch of reads finds the metadata record missing or stale, each of its callers wants to replace it.
+ * Only one of those swaps could succeed, so the others wait for it, and report a conflict.
  */
 function onePerVersion<Version>(swap: Store<Version>["swapMetadata"]): Store<Version>["swapMetadata"] {
   const inFlight = new Map<Version | undefined, Promise<Swapped>>();

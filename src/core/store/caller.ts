@@ -1,9 +1,10 @@
 /**
- * A request lives as long as its caller waits. Whatever queues a request asks the caller before sending it, and no queue
- * has a timer of its own. Suppose a forced release fails because the route has stalled. If it were sent when the route
- * returns, it would free the next holder's lock.
+ * A request lives as long as its caller waits. Whatever queues a request asks the caller before sending it,
+ * and no queue has a timer of its own. Suppose a forced release fails because the route has stalled. If it
+ * were sent when the route returns, it would free the next holder's lock.
  *
- * A request without a caller is always sent. That is for releases, withdrawals and job results, which stay useful.
+ * A request without a caller is always sent. That is for releases, withdrawals and job results, which stay
+ * useful.
  */
 import { BackendError } from "../errors/errors.js";
 
@@ -23,7 +24,10 @@ export interface Caller {
 /** For a request that several renewals share, and that is only put together when its turn comes. */
 export const RENEWALS: Caller = { isUrgent: true, hasGivenUp: () => false };
 
-/** The caller of a batch. It gives up as soon as any of the callers does, and the lane then sends the rest again. */
+/**
+ * The caller of a batch. It gives up as soon as any of the callers does, and the lane then sends the rest
+ * again.
+ */
 export function callerOfAll(parts: readonly { readonly caller?: Caller | undefined }[]): Caller {
   return {
     isUrgent: parts[0]?.caller?.isUrgent,

@@ -2,17 +2,20 @@
 import type { BackendError } from "../errors/errors.js";
 
 /**
- * Lets the locker wait for a connection that is slow to open, instead of reporting the backend as unreachable. Requests
- * don't wait for that long, because they would then be sent long after their time.
+ * Lets the locker wait for a connection that is slow to open, instead of reporting the backend as
+ * unreachable. Requests don't wait for that long, because they would then be sent long after their time.
  */
 export interface Connectivity {
   /** Starts a dial, unless there is a connection or one is being opened. */
   connect(): void;
-  /** Closes the connections that have had no request for ten seconds, so that the server can sleep. The next request dials. */
+  /**
+   * Closes the connections that have had no request for ten seconds, so that the server can sleep. The next
+   * request dials.
+   */
   disconnectIfIdle?(): void;
   /**
-   * Stops this store from keeping the process alive, which it otherwise does until it is closed. A locker calls this once, and
-   * then keeps the process alive for as long as it needs the store.
+   * Stops this store from keeping the process alive, which it otherwise does until it is closed. A locker
+   * calls this once, and then keeps the process alive for as long as it needs the store.
    */
   unref?(): void;
   state(): ConnectionState;
@@ -25,11 +28,14 @@ export type ConnectionState =
       /** The time since the backend last had no connection. */
       readonly forMs: number;
       /**
-       * How long the quickest of the last few requests took, from when it was sent. Default 0. The locker takes a long
-       * delay for overload.
+       * How long the quickest of the last few requests took, from when it was sent. Default 0. The locker
+       * takes a long delay for overload.
        */
       readonly delayMs?: number;
-      /** True if slow commits also hold up the store's reads. A long delay then only counts while callers abort. Default false. */
+      /**
+       * True if slow commits also hold up the store's reads. A long delay then only counts while callers
+       * abort. Default false.
+       */
       readonly delayIncludesCommits?: boolean;
     }
   | {
@@ -47,8 +53,8 @@ export type ConnectionState =
   | { readonly kind: "closed" };
 
 /**
- * For a store whose reads wait for its commits. A slow disk delays all of its requests, so their delay alone is no sign
- * of a queue, and the attempt limit would fall to one for nothing.
+ * For a store whose reads wait for its commits. A slow disk delays all of its requests, so their delay alone
+ * is no sign of a queue, and the attempt limit would fall to one for nothing.
  */
 export function withCommitsInDelay(connectivity: Connectivity): Connectivity {
   return {

@@ -4,9 +4,9 @@ import type { Written } from "./store.js";
 export type CountedOutcome<Version> = Written<Version> | "conflict" | "unknown";
 
 /**
- * Finds out which writes of a batch took effect, given their new `versions`, which are random. Usually all of them
- * did. Otherwise `storedVersions` reads the records. If it finds fewer versions than were written, another client has
- * already replaced one, and the effect of the writes that it didn't find is unknown.
+ * Finds out which writes of a batch took effect, given their new `versions`, which are random. Usually all of
+ * them did. Otherwise `storedVersions` reads the records. If it finds fewer versions than were written,
+ * another client has already replaced one, and the effect of the writes that it didn't find is unknown.
  */
 export async function outcomesOf<Version>(
   versions: readonly Version[],

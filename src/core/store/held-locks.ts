@@ -1,9 +1,9 @@
 /**
- * Remembers the records that this session wrote for its own locks, so that a release can write without reading
- * first. That saves a round trip.
+ * Remembers the records that this session wrote for its own locks, so that a release can write without
+ * reading first. That saves a round trip.
  *
- * An entry is only a guess at what the store has. If the record has changed, the write conflicts, and the release
- * falls back to reading it. `docs/internals/decisions.md` has the whole argument.
+ * An entry is only a guess at what the store has. If the record has changed, the write conflicts, and the
+ * release falls back to reading it. `docs/internals/decisions.md` has the whole argument.
  */
 import type { LockRecord } from "../protocol/lock-record.js";
 import type { ClockReading } from "../protocol/time.js";
@@ -46,14 +46,15 @@ export class HeldLocks<Version> {
 
   remember(key: string, { owner, seen, askedAtMs, written }: WrittenLock<Version>): void {
     const { lock, queue } = written.value;
-    // A refused acquire may write another owner's record. And reserving the key for a waiter needs the store's clock.
+    // A refused acquire may write another owner's record. And reserving the key for a waiter needs the
+    // store's clock.
     if (lock?.owner !== owner || queue !== undefined) return;
 
     this.#byKey.set(key, {
       owner,
       seen: { ...seen, key: written },
-      // The counter's retention starts at `atMostMs`. If that were the time of the read, the counter of a lock that
-      // was held for a minute would expire a minute too early.
+      // The counter's retention starts at `atMostMs`. If that were the time of the read, the counter of a
+      // lock that was held for a minute would expire a minute too early.
       now: { atLeastMs: seen.now.atLeastMs, atMostMs: lock.expiresAt },
       liveUntilMs: askedAtMs + (lock.expiresAt - seen.now.atMostMs),
     });
@@ -61,9 +62,9 @@ export class HeldLocks<Version> {
   }
 
   /**
-   * Removes the owner's entry, and returns it unless the lock may have expired. Most stores leave the record of an
-   * expired lock unchanged, so the write would succeed, and the release would wrongly report that the lock was held
-   * to the end.
+   * Removes the owner's entry, and returns it unless the lock may have expired. Most stores leave the record
+   * of an expired lock unchanged, so the write would succeed, and the release would wrongly report that the
+   * lock was held to the end.
    */
   take(key: string, owner: string): HeldLock<Version> | undefined {
     const held = this.#byKey.get(key);
@@ -74,8 +75,9 @@ export class HeldLocks<Version> {
   }
 
   /**
-   * Drops the expired locks, which nobody may ever release. Sweeping whenever the map has doubled takes constant time
-   * per lock and no timer, and keeps at most twice as many entries as were live at the last sweep.
+   * Drops the expired locks, which nobody may ever release. Sweeping whenever the map has doubled takes
+   * constant time per lock and no timer, and keeps at most twice as many entries as were live at the last
+   * sweep.
    */
   #sweep(): void {
     const nowMs = this.#monotonicMs();

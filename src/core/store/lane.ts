@@ -1,10 +1,11 @@
 /**
- * Sends operations of one kind, such as reads, to a store. The operations of one turn of the event loop share a
- * request, and so do those that arrive while the limit of requests in flight is reached. So the busier a store is, the
- * larger the batches become. The price: from four requests per round trip on, an operation may wait for a reply first.
+ * Sends operations of one kind, such as reads, to a store. The operations of one turn of the event loop share
+ * a request, and so do those that arrive while the limit of requests in flight is reached. So the busier a
+ * store is, the larger the batches become. The price: from four requests per round trip on, an operation may
+ * wait for a reply first.
  *
- * A batch is closed before it is sent, and nothing joins a request that is in flight. So the store reads its clock and
- * its records after each caller has asked, just as it does for separate requests.
+ * A batch is closed before it is sent, and nothing joins a request that is in flight. So the store reads its
+ * clock and its records after each caller has asked, just as it does for separate requests.
  */
 import { BackendError, type BackendErrorCode } from "../errors/errors.js";
 import type { Turn } from "../protocol/time.js";
@@ -30,7 +31,10 @@ export interface LaneOptions<Op, Result> extends Pick<BatcherOptions<Op, void>, 
   readonly onlyReads?: boolean;
   readonly lockedRecords?: LockedRecords | undefined;
   readonly one: (op: Op) => Promise<Result>;
-  /** Resolves to a result or an error for each operation, in order. A "skipped" one had no effect, and is sent again. */
+  /**
+   * Resolves to a result or an error for each operation, in order. A "skipped" one had no effect, and is sent
+   * again.
+   */
   readonly many: (ops: readonly [Op, ...Op[]]) => Promise<readonly (Result | "skipped" | BackendError)[]>;
 }
 
@@ -43,12 +47,13 @@ export interface Turns {
 }
 
 /**
- * Lanes that share a pool must share their turns. Otherwise each would close its batch early, and that batch would wait
- * for a connection while later operations missed it.
+ * Lanes that share a pool must share their turns. Otherwise each would close its batch early, and that batch
+ * would wait for a connection while later operations missed it.
  */
 export function createTurns(connections: number): Turns {
   const max = Math.min(connections, MAX_IN_FLIGHT);
-  // If all writes of a batch that was split queued for a turn at once, the next batch would wait for each of them.
+  // If all writes of a batch that was split queued for a turn at once, the next batch would wait for each of
+  // them.
   const again = (use: Limiter): Limiter => {
     const few = createLimiter(max);
     return (request) => few(() => use(request));
@@ -94,11 +99,12 @@ export function createLane<Op, Result>(options: LaneOptions<Op, Result>): Lane<O
 }
 
 /**
- * A lane for conditional writes, in which a key has one write in flight. A second write waits for the first, and then reports a
- * conflict without being sent, since its read is probably out of date. Its caller reads again.
+ * A lane for conditional writes, in which a key has one write in flight. A second write waits for the first,
+ * and then reports a conflict without being sent, since its read is probably out of date. Its caller reads
+ * again.
  *
- * On MongoDB, a write waits for as long as a transaction has its document. If each call for that key sent a write, they
- * would take all of the lane's turns, and no other key could be locked.
+ * On MongoDB, a write waits for as long as a transaction has its document. If each call for that key sent a
+ * write, they would take all of the lane's turns, and no other key could be locked.
  */
 export function createWriteLane<Op, Result>(
   options: LaneOptions<Op, Result>,
@@ -175,17 +181,21 @@ function batcherFor<Op, Result>(options: LaneOptions<Op, Result>, use: Limiter, 
 }
 
 /**
- * `Turn.sendNow` would take the first release out of each batch, so that batches keep getting smaller. It wouldn't even
- * leave sooner, since these stores' drivers only write after the current callback.
+ * `Turn.sendNow` would take the first release out of each batch, so that batches keep getting smaller. It
+ * wouldn't even leave sooner, since these stores' drivers only write after the current callback.
  */
 function keepingBatchesWhole(turn: Turn): Turn {
   return { ...turn, atEnd: (send) => turn.atEnd(() => realTime.nextTick(send)) };
 }
 
-/** True if the operations of a failed batch should be repeated separately, so that only the one that is to blame fails. */
+/**
+ * True if the operations of a failed batch should be repeated separately, so that only the one that is to
+ * blame fails.
+ */
 function shouldSplit(error: unknown, onlyReads: boolean): boolean {
   if (!(error instanceof BackendError)) return false;
-  // One damaged record can make the server refuse the whole request. Unlike writes, reads are always safe to repeat.
+  // One damaged record can make the server refuse the whole request. Unlike writes, reads are always safe to
+  // repeat.
   return MAY_CONCERN_ONE_KEY.has(error.code) || (onlyReads && error.code === "BACKEND_REFUSED");
 }
 

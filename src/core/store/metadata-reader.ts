@@ -1,4 +1,6 @@
-/** Interprets a store's read: which metadata record the backend should have, who it is, and whether it votes. */
+/**
+ * Interprets a store's read: which metadata record the backend should have, who it is, and whether it votes.
+ */
 import { randomBytes } from "node:crypto";
 import type { BackendIdentity, Deployment, Quarantined, StatusReply } from "./backend.js";
 import {
@@ -48,8 +50,8 @@ export class MetadataReader {
   }
 
   /**
-   * Returns the metadata record that the backend should have. `isStored` is false if it has yet to be written.
-   * Throws `BACKEND_METADATA_MISMATCH` if the stored record has other settings or can't be parsed.
+   * Returns the metadata record that the backend should have. `isStored` is false if it has yet to be
+   * written. Throws `BACKEND_METADATA_MISMATCH` if the stored record has other settings or can't be parsed.
    */
   read(seen: Read<unknown>): { readonly metadata: Metadata; readonly isStored: boolean } {
     const text = seen.metadata?.value;
@@ -73,8 +75,9 @@ export class MetadataReader {
   }
 
   /**
-   * Returns the metadata record for a quarantine that starts now. It may replace a record with other settings, but
-   * not a value that can't be parsed: that may be another application's, and throws `BACKEND_METADATA_MISMATCH`.
+   * Returns the metadata record for a quarantine that starts now. It may replace a record with other
+   * settings, but not a value that can't be parsed: that may be another application's, and throws
+   * `BACKEND_METADATA_MISMATCH`.
    */
   quarantined(seen: Read<unknown>): Metadata {
     this.checkFormat(seen);
@@ -82,7 +85,9 @@ export class MetadataReader {
     return metadataQuarantined(this.#expectedIn(seen), fresh);
   }
 
-  /** Throws `BACKEND_METADATA_MISMATCH` if the stored record is another application's, or a newer version's. */
+  /**
+   * Throws `BACKEND_METADATA_MISMATCH` if the stored record is another application's, or a newer version's.
+   */
   checkFormat({ metadata }: Read<unknown>): void {
     if (metadata !== undefined) this.#parsed(metadata.value);
   }
@@ -105,7 +110,10 @@ export class MetadataReader {
     return { atLeastMs: hostMs, atMostMs: hostMs };
   }
 
-  /** Returns the same object until something changes, because the locker compares it by identity on every reply. */
+  /**
+   * Returns the same object until something changes, because the locker compares it by identity on every
+   * reply.
+   */
   identityOf(
     { incarnation, membership, pending }: Metadata,
     seen: Pick<Read<unknown>, "serverId">,
@@ -172,8 +180,8 @@ export class MetadataReader {
       losses,
       hasEvicted,
       quarantineMs: deployment.quarantineMs,
-      // The limit guards against a wall clock that was set back. A store without one times the quarantine itself,
-      // and may make it longer than requested.
+      // The limit guards against a wall clock that was set back. A store without one times the quarantine
+      // itself, and may make it longer than requested.
       maxQuarantineMs: wall === undefined ? Number.POSITIVE_INFINITY : undefined,
     };
   }

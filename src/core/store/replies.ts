@@ -28,7 +28,10 @@ export interface ListPage {
 
 /** One result of a backend's health check. */
 export interface Finding {
-  /** "problem": a locking guarantee doesn't hold, or the server is nearly full. "warning": it may not hold, or the application is affected. "good": nothing to do. */
+  /**
+   * "problem": a locking guarantee doesn't hold, or the server is nearly full. "warning": it may not hold, or
+   * the application is affected. "good": nothing to do.
+   */
   readonly level: "good" | "warning" | "problem";
   readonly topic:
     | "version"
@@ -42,7 +45,10 @@ export interface Finding {
     | "replication";
   /** The server answers reads, but this problem keeps it from granting locks. */
   readonly rejectsWrites?: true;
-  /** One sentence, without trailing punctuation. It must not promise a quarantine, which `restartGuard: "off"` disables. */
+  /**
+   * One sentence, without trailing punctuation. It must not promise a quarantine, which `restartGuard: "off"`
+   * disables.
+   */
   readonly text: string;
   /** How to fix it. Undefined if there is nothing to do. */
   readonly remedy?: string | undefined;

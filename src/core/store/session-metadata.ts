@@ -1,4 +1,7 @@
-/** The half of a session that deals with the metadata record: the cached copy, and the operations that change it. */
+/**
+ * The half of a session that deals with the metadata record: the cached copy, and the operations that change
+ * it.
+ */
 import type {
   BackendIdentity,
   BackendSession,
@@ -62,7 +65,10 @@ export async function retryOnConflict<T>(
 }
 
 export class SessionMetadata<Version> {
-  /** The fast path sends this along as its condition, because another client may have replaced the record since. */
+  /**
+   * The fast path sends this along as its condition, because another client may have replaced the record
+   * since.
+   */
   known: KnownMetadata | undefined;
   readonly reader: MetadataReader;
   readonly #store: MetadataStore<Version>;
@@ -81,8 +87,8 @@ export class SessionMetadata<Version> {
    * Returns the backend's metadata record, and first writes a new one if it is missing or from an earlier
    * incarnation.
    *
-   * Returns undefined if the caller must read again. That is always so after writing a record if `willWrite` is
-   * set, because a conditional write needs the new record's version.
+   * Returns undefined if the caller must read again. That is always so after writing a record if `willWrite`
+   * is set, because a conditional write needs the new record's version.
    */
   async ensureMetadata(
     seen: Read<Version>,
@@ -106,8 +112,9 @@ export class SessionMetadata<Version> {
   }
 
   /**
-   * Moves back the times in a record that seems to predate a jump of the clock. That takes another read, because a store may
-   * read its clock before the record. If a quarantine began while we were paused in between, we would cut it short.
+   * Moves back the times in a record that seems to predate a jump of the clock. That takes another read,
+   * because a store may read its clock before the record. If a quarantine began while we were paused in
+   * between, we would cut it short.
    */
   async #correctTimes(earlier: Read<Version>): Promise<undefined> {
     const seen = await this.#store.readState(MAY_CREATE);
@@ -170,7 +177,8 @@ export class SessionMetadata<Version> {
     return this.#step(({ metadata }) => {
       const { result, next } = metadataAfterUpdate(metadata, update);
       const { membership, pending, ballot } = next ?? metadata;
-      // The command takes its next step from this reply, so even a membership that it only reads must be durable.
+      // The command takes its next step from this reply, so even a membership that it only reads must be
+      // durable.
       return {
         next: result === "preempted" ? undefined : nextOrRewrite(next, metadata),
         reply: () => ({ result, membership, pending, ballot }),

@@ -3,8 +3,8 @@
  *
  * An operation first tries the store's fast path, if it has one. Otherwise, or if the fast path declines, the
  * operation takes the slow path: it reads the key's record, decides with the pure functions in
- * `protocol/lock-record.ts` and `protocol/metadata.ts`, and writes the result with a compare-and-swap. After a
- * conflict it starts over. A release skips the read if the session remembers the record (`held-locks.ts`).
+ * `protocol/lock-record.ts` and `protocol/metadata.ts`, and writes the result with a compare-and-swap. After
+ * a conflict it starts over. A release skips the read if the session remembers the record (`held-locks.ts`).
  * Concurrent reads and writes share requests (`batches.ts`).
  */
 import type {
@@ -95,7 +95,9 @@ interface LockingOperation {
 
 type Asker = Pick<Intent, "caller" | "forOwner">;
 
-/** Mutual exclusion doesn't depend on the wait queue, so a write that only changes the queue gives up sooner. */
+/**
+ * Mutual exclusion doesn't depend on the wait queue, so a write that only changes the queue gives up sooner.
+ */
 const MAX_BEST_EFFORT_TRIES = 8;
 /** The number of writes between two calls of `Store.purge`. */
 const PURGE_EVERY = 500;
@@ -146,8 +148,9 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
       const reportClock = asksClock?.();
       const seen = await send();
       reportClock?.(seen.wall);
-      // The metadata record states the format of all other records. Under a newer one, a key that looks free may be held,
-      // and a job record that looks corrupt may be intact. So even operations that aren't votes stop here.
+      // The metadata record states the format of all other records. Under a newer one, a key that looks free
+      // may be held, and a job record that looks corrupt may be intact. So even operations that aren't votes
+      // stop here.
       this.reader.checkFormat(seen);
       return seen;
     };
@@ -197,7 +200,10 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
     };
   }
 
-  /** Not an async function: on the fast path, the extra promises would cost a busy client 10% of its throughput. */
+  /**
+   * Not an async function: on the fast path, the extra promises would cost a busy client 10% of its
+   * throughput.
+   */
   acquire({ key, owner, ttlMs, proposal, ticket }: AcquireRequest, caller?: Caller): Promise<AcquireReply> {
     const addressed = this.#addressed(ticket);
     const request: AcquireRequest = {
@@ -238,8 +244,9 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
 
     return fast.acquire(request, known.text, caller).then((answer) => {
       const reply = answer && fastPathReply(answer, known.identity, this.deployment);
-      // The fast path usually declines because the metadata record has changed. The slow path gets the new record
-      // and the key's holder in a single read, which matters because the attempt may be waiting for both.
+      // The fast path usually declines because the metadata record has changed. The slow path gets the new
+      // record and the key's holder in a single read, which matters because the attempt may be waiting for
+      // both.
       return reply ?? this.#acquireSlowly(request, caller);
     });
   }
@@ -271,8 +278,8 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
       ({ metadata, seen, context }) => {
         const quarantined = this.reader.quarantine(metadata, seen);
         if (quarantined !== undefined) {
-          // The backend doesn't vote, but still reports a holder. A client with a stale endpoint list may have locked
-          // the key here before the quarantine, and the split-brain check needs to know.
+          // The backend doesn't vote, but still reports a holder. A client with a stale endpoint list may
+          // have locked the key here before the quarantine, and the split-brain check needs to know.
           const { lock } = this.#recordIn(seen);
           const lockedMs = lock === undefined || lock.owner === owner ? undefined : lock.remainingMs;
           return { answer: { ...quarantined, lockedMs }, next: undefined };
@@ -288,9 +295,9 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
         };
         const { answer, ...step } = acquireKey(seen.key?.value, bounded, context);
 
-        // `acquireKey` shortens a lock whose expiry suggests that the clock was set back. But a store may read its clock
-        // before the record. If we were paused in between while the holder renewed, a good lock looks just the same. So
-        // the expiry must still be too late by the clock of another read.
+        // `acquireKey` shortens a lock whose expiry suggests that the clock was set back. But a store may
+        // read its clock before the record. If we were paused in between while the holder renewed, a good
+        // lock looks just the same. So the expiry must still be too late by the clock of another read.
         const expiry = seen.key?.value.lock?.expiresAt ?? -Infinity;
         const nextExpiry = step.next?.lock?.expiresAt ?? Infinity;
         if (nextExpiry < expiry && nextExpiry >= earlierExpiry) {
@@ -320,8 +327,8 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
     if (extending === undefined) return slowly();
 
     return extending.then((kind) => {
-      // "not-owner" counts towards revoking the lease. A quarantined backend must not say that: it may have lost
-      // this lock and granted the key to another attempt before the loss was noticed.
+      // "not-owner" counts towards revoking the lease. A quarantined backend must not say that: it may have
+      // lost this lock and granted the key to another attempt before the loss was noticed.
       const isFinal = kind === "extended" || (kind === "not-owner" && known?.votes === true);
       return isFinal && known !== undefined ? { kind, identity: known.identity } : slowly();
     });
@@ -353,7 +360,10 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
     return this.#releaseNow(key, owner, addressed);
   }
 
-  /** Tries the cheapest way first: the fast path, then a write on the remembered record, then a read and a write. */
+  /**
+   * Tries the cheapest way first: the fast path, then a write on the remembered record, then a read and a
+   * write.
+   */
   #releaseNow(key: string, owner: string, ticket: Ticket | undefined): Promise<ReleaseReply> {
     const held = this.#held.take(key, owner);
     const afterRead = (): Promise<ReleaseReply> =>
@@ -361,7 +371,8 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
         key,
         (record, context) => {
           const { answer, next } = releaseKey(record, { owner, ticket: this.#inRecord(ticket) }, context);
-          // The key may be free because of an earlier try. If that were lost, a long lock would come back for up to a day.
+          // The key may be free because of an earlier try. If that were lost, a long lock would come back for
+          // up to a day.
           const mustWrite = isLongLock(owner) && record?.lock === undefined;
           return { answer, next: mustWrite ? nextOrRewrite(next, record) : next, ticket };
         },
@@ -452,7 +463,9 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
     return this.#store.close();
   }
 
-  /** For acquires and extensions, which are votes, and so only valid under the metadata record that they read. */
+  /**
+   * For acquires and extensions, which are votes, and so only valid under the metadata record that they read.
+   */
   #underMetadata<Answer>(
     key: string,
     locking: LockingOperation,
@@ -513,8 +526,8 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
       }
       if (step?.next === undefined) return step;
 
-      // A store may keep the record locked while it flushes. If tickets were flushed, twenty waiters on a slow disk would
-      // leave the holder no gap in which to renew.
+      // A store may keep the record locked while it flushes. If tickets were flushed, twenty waiters on a
+      // slow disk would leave the holder no gap in which to renew.
       const isBestEffort = step.isBestEffort === true;
       const write = this.#batched.write(lockWrite(key, step.next, seen), {
         seen,

@@ -3,8 +3,8 @@
  * the session (`session.ts`), so every store follows the same rules.
  *
  * A record has two independent lifetimes: its lock lasts until `lock.expiresAt`, and its counter until
- * `retainUntil`. A store must keep both as they were written. A write may move either one to an earlier time, so a
- * store must be able to shorten a lock.
+ * `retainUntil`. A store must keep both as they were written. A write may move either one to an earlier time,
+ * so a store must be able to shorten a lock.
  */
 import type {
   AcquireRequest,
@@ -36,39 +36,43 @@ export interface StoreState<Version> {
   /** The store's wall clock, to which proposals are clamped. Undefined if the store exposes none. */
   readonly wall: ClockReading | undefined;
   /**
-   * The text of the metadata record, or undefined if there is none. Another client may replace it at any time, so
-   * never cache it.
+   * The text of the metadata record, or undefined if there is none. Another client may replace it at any
+   * time, so never cache it.
    */
   readonly metadata: Stored<string, Version> | undefined;
   /**
-   * Identifies the process of a volatile store, or the data set of a durable one. It must not contain spaces. A
-   * change of origin starts a new incarnation. Use "" if the store has no such id; then only a missing metadata
-   * record reveals a data loss.
+   * Identifies the process of a volatile store, or the data set of a durable one. It must not contain spaces.
+   * A change of origin starts a new incarnation. Use "" if the store has no such id; then only a missing
+   * metadata record reveals a data loss.
    */
   readonly origin: string;
   /**
-   * The origin that this server took over from, if this server has every write that was acknowledged there, and the old
-   * one can acknowledge no more. That change of origin starts no quarantine. Not for a store that counts `losses`.
+   * The origin that this server took over from, if this server has every write that was acknowledged there,
+   * and the old one can acknowledge no more. That change of origin starts no quarantine. Not for a store that
+   * counts `losses`.
    */
   readonly predecessor?: string | undefined;
   /**
-   * For a volatile store: a lower bound, in milliseconds, on how long ago a restart last emptied it. That is the uptime of
-   * its process, unless it got its data from another process. If undefined, the store may have just restarted, and
-   * serves a whole quarantine whenever a client bootstraps it.
+   * For a volatile store: a lower bound, in milliseconds, on how long ago a restart last emptied it. That is
+   * the uptime of its process, unless it got its data from another process. If undefined, the store may have
+   * just restarted, and serves a whole quarantine whenever a client bootstraps it.
    */
   readonly uptimeMs?: number | undefined;
   /** Counts partial data losses, such as evictions. */
   readonly losses?: number | undefined;
-  /** True if some of the `losses` are evictions. Errors then name that cause, and a series of them shares one quarantine. */
+  /**
+   * True if some of the `losses` are evictions. Errors then name that cause, and a series of them shares one
+   * quarantine.
+   */
   readonly hasEvicted?: boolean | undefined;
   /**
-   * True for a store that exists only within a single process, and so cannot have lost the record of an earlier job
-   * run.
+   * True for a store that exists only within a single process, and so cannot have lost the record of an
+   * earlier job run.
    */
   readonly hasNoPast?: boolean | undefined;
   /**
-   * Identifies the server, so that the locker notices if it is configured twice. Use "" if the store has no such
-   * id.
+   * Identifies the server, so that the locker notices if it is configured twice. Use "" if the store has no
+   * such id.
    */
   readonly serverId: string;
 }
@@ -95,12 +99,13 @@ export interface Intent {
   /** The TTL of the lock that the session may write next, or undefined if it will write none. */
   readonly mayLockForMs: number | undefined;
   /**
-   * The read must not create anything, such as a table. For locks, only their records and the clock are needed.
+   * The read must not create anything, such as a table. For locks, only their records and the clock are
+   * needed.
    */
   readonly readOnly?: true | undefined;
   /**
-   * The owner that wants to lock or release the key. For anyone else's lock, `read` may estimate the expiry, as long as it doesn't
-   * show a live lock as expired. Never given for a batch.
+   * The owner that wants to lock or release the key. For anyone else's lock, `read` may estimate the expiry,
+   * as long as it doesn't show a live lock as expired. Never given for a batch.
    */
   readonly forOwner?: string | undefined;
   /** Given if the read is for an acquire. Only a store that {@link WakeUps.keepsTickets} needs it. */
@@ -118,12 +123,15 @@ export interface Condition<Version> {
   /** As in {@link Intent}. */
   readonly caller?: Caller | undefined;
   /**
-   * The write only removes its owner's lock or changes the wait queue, so the store may acknowledge it before it is on disk.
-   * If a crash loses it, the lock lasts until it expires, or the waiter joins again. Any later write of the key must make
-   * it durable too, and a version that was lost must never be used again.
+   * The write only removes its owner's lock or changes the wait queue, so the store may acknowledge it before
+   * it is on disk. If a crash loses it, the lock lasts until it expires, or the waiter joins again. Any later
+   * write of the key must make it durable too, and a version that was lost must never be used again.
    */
   readonly mayBeLost?: true | undefined;
-  /** For a store that {@link WakeUps.keepsTickets}: the ticket that a release puts back, in the same atomic step. */
+  /**
+   * For a store that {@link WakeUps.keepsTickets}: the ticket that a release puts back, in the same atomic
+   * step.
+   */
   readonly ticket?: Ticket | undefined;
 }
 
@@ -157,7 +165,8 @@ export type Write<Version> = LockWrite<Version> | JobWrite<Version>;
 export type Writes<Version> = readonly [Write<Version>, ...Write<Version>[]];
 
 /**
- * - "skipped": the write had no effect, possibly because of another write in its batch. The session tries again.
+ * - "skipped": the write had no effect, possibly because of another write in its batch. The session tries
+ *   again.
  * - "unknown": the store can't tell whether the write took effect.
  * - An error: only this write has failed.
  */
@@ -176,17 +185,25 @@ export interface Batches {
   readonly maxJobs?: number;
   /** For a store in which a transaction can lock a record. */
   readonly lockedRecords?: LockedRecords;
-  /** How many connections the store may use, if each of them only carries one request at a time. At least 1. */
+  /**
+   * How many connections the store may use, if each of them only carries one request at a time. At least 1.
+   */
   readonly connections?: number;
   /** True if the store combines concurrent writes itself. It then gets each write alone, and at once. */
   readonly combinesWrites?: boolean;
 }
 
-/** Lets the session repeat a request that has met a locked record, while other requests use the connection in between. */
+/**
+ * Lets the session repeat a request that has met a locked record, while other requests use the connection in
+ * between.
+ */
 export interface LockedRecords {
   /** True if `error` means that the request has changed nothing, because one of its records was locked. */
   isCauseOf(error: unknown): boolean;
-  /** Resolves when the request should be repeated. Undefined if it has waited long enough; a batch is then split. */
+  /**
+   * Resolves when the request should be repeated. Undefined if it has waited long enough; a batch is then
+   * split.
+   */
   nextTry(request: { readonly waitedMs: number; readonly isAlone: boolean }): Promise<void> | undefined;
 }
 
@@ -194,12 +211,13 @@ export interface LockedRecords {
 export type Swapped = "written" | "conflict";
 
 /**
- * Like "written", with the record's new version, so that the session can release the lock without reading it first.
+ * Like "written", with the record's new version, so that the session can release the lock without reading it
+ * first.
  *
- * The session keeps the version for as long as the lock lasts. A write that is conditional on this version must
- * therefore fail after any other write, and even after a restart, a wipe, or the deletion of the record. Otherwise, if
- * versions were reused, client A's release could free a lock that client B has since acquired. A store that can't
- * guarantee this returns "written".
+ * The session keeps the version for as long as the lock lasts. A write that is conditional on this version
+ * must therefore fail after any other write, and even after a restart, a wipe, or the deletion of the record.
+ * Otherwise, if versions were reused, client A's release could free a lock that client B has since acquired.
+ * A store that can't guarantee this returns "written".
  */
 export interface Written<Version> {
   readonly version: Version;
@@ -216,8 +234,8 @@ export interface MetadataLocation {
 /**
  * A store with compare-and-swap. Six methods are required.
  *
- * Methods may be called concurrently. Each must settle in bounded time, and may only reject with a `BackendError`.
- * The effect of a rejected call is unknown, unless the error code says otherwise.
+ * Methods may be called concurrently. Each must settle in bounded time, and may only reject with a
+ * `BackendError`. The effect of a rejected call is unknown, unless the error code says otherwise.
  */
 export interface Store<Version> {
   /**
@@ -240,9 +258,9 @@ export interface Store<Version> {
    * Replaces the metadata record if it still has the version `seen`. If `seen` is undefined, there must be no
    * record.
    *
-   * `origin` is that of the read. If connections can lead to different servers, report a conflict on any other origin.
-   * Suppose a load balancer sends one read to a standby. That looks like a failover, and the record has the same
-   * version on the primary, so the write would quarantine a healthy server.
+   * `origin` is that of the read. If connections can lead to different servers, report a conflict on any
+   * other origin. Suppose a load balancer sends one read to a standby. That looks like a failover, and the
+   * record has the same version on the primary, so the write would quarantine a healthy server.
    */
   swapMetadata(text: string, seen: Version | undefined, origin: string, caller?: Caller): Promise<Swapped>;
   /** Lists keys with a live lock. Rejects with `BACKEND_UNSUPPORTED` if the store can't list keys. */
@@ -262,24 +280,28 @@ export interface Store<Version> {
   /** Called when no write will follow a read, so that the store can drop whatever it prepared for one. */
   discard?(seen: Read<Version>, key: string): void;
   /**
-   * Persists the server's data, for a store that could restart with older data. Resolves to false while the write
-   * is in progress, and is then called again. Rejects with the reason if the data can't be persisted.
+   * Persists the server's data, for a store that could restart with older data. Resolves to false while the
+   * write is in progress, and is then called again. Rejects with the reason if the data can't be persisted.
    */
   save?(): Promise<boolean>;
   /**
-   * Sends a write whose condition can't hold, for a store whose health check can't tell whether writes are accepted. It must
-   * change nothing, and only reject if a real write would, as with `BACKEND_NO_PERMISSION` if the user may only read.
+   * Sends a write whose condition can't hold, for a store whose health check can't tell whether writes are
+   * accepted. It must change nothing, and only reject if a real write would, as with `BACKEND_NO_PERMISSION`
+   * if the user may only read.
    */
   probeWrite?(): Promise<unknown>;
   /** Deletes some expired records. Called periodically, and not awaited. */
   purge?(now: ClockReading): Promise<void>;
   /**
-   * For a client that reconnects by itself: call `read` after each reconnect. The first request after a restart starts
-   * the quarantine and timestamps the data loss. The sooner it is sent, the sooner the quarantine ends, and the fewer
-   * job runs are left in doubt.
+   * For a client that reconnects by itself: call `read` after each reconnect. The first request after a
+   * restart starts the quarantine and timestamps the data loss. The sooner it is sent, the sooner the
+   * quarantine ends, and the fewer job runs are left in doubt.
    */
   onReconnect?(read: () => Promise<unknown>): void;
-  /** For a store that creates a table: call `warn` for each thing that this has broken, such as the application's backups. */
+  /**
+   * For a store that creates a table: call `warn` for each thing that this has broken, such as the
+   * application's backups.
+   */
   onSideEffect?(warn: (finding: Finding) => void): void;
   /** For a store whose connections may be slow to open. Without it, a call never waits for one. */
   readonly connectivity?: Connectivity | undefined;
@@ -291,16 +313,17 @@ export interface Store<Version> {
 }
 
 /**
- * Runs the common cases in a single request, for a store that can decide them server-side. Without a fast path,
- * each operation takes a read and a write.
+ * Runs the common cases in a single request, for a store that can decide them server-side. Without a fast
+ * path, each operation takes a read and a write.
  *
- * 1. Resolving to undefined means that nothing was done, and hands the operation back to the session. Any other
- *    result is final, and so is an error: the session never repeats an operation whose effect is unknown.
- * 2. `metadata` is the text of the metadata record that the session last read. If the stored record differs, or the
- *    server's incarnation no longer matches the one in the record, `acquire` and `extend` must do nothing and resolve
- *    to undefined.
- * 3. Follow the rules of `protocol/lock-record.ts`, and resolve to undefined in any case where the store can't apply
- *    them.
+ * 1. Resolving to undefined means that nothing was done, and hands the operation back to the session. Any
+ *    other result is final, and so is an error: the session never repeats an operation whose effect is
+ *    unknown.
+ * 2. `metadata` is the text of the metadata record that the session last read. If the stored record differs,
+ *    or the server's incarnation no longer matches the one in the record, `acquire` and `extend` must do
+ *    nothing and resolve to undefined.
+ * 3. Follow the rules of `protocol/lock-record.ts`, and resolve to undefined in any case where the store
+ *    can't apply them.
  */
 export interface FastPath {
   acquire(request: AcquireRequest, metadata: string, caller?: Caller): Promise<AcquireAnswer | undefined>;
@@ -310,29 +333,41 @@ export interface FastPath {
     metadata: string,
     caller?: Caller,
   ): Promise<"extended" | "not-owner" | undefined>;
-  /** Needn't check the metadata record: an owner is never reused, so a release can't remove another holder's lock. */
+  /**
+   * Needn't check the metadata record: an owner is never reused, so a release can't remove another holder's
+   * lock.
+   */
   release(key: string, owner: string, ticket?: Ticket): Promise<ReleaseReply | undefined>;
-  /** Removes a ticket from the wait queue, for a store that manages the queue itself. "declined" leaves it to the session. */
+  /**
+   * Removes a ticket from the wait queue, for a store that manages the queue itself. "declined" leaves it to
+   * the session.
+   */
   leave?(key: string, ticketId: string): Promise<"declined" | void>;
 }
 
 /** Delivers wake-ups to the waiters of one session. */
 export interface WakeUps {
   /**
-   * The id under which a ticket is stored in the queue, or undefined if this session can't receive wake-ups. It
-   * must start with `ticketId`, so that all backends break ties between waiters in the same way.
+   * The id under which a ticket is stored in the queue, or undefined if this session can't receive wake-ups.
+   * It must start with `ticketId`, so that all backends break ties between waiters in the same way.
    */
   address(ticketId: string): string | undefined;
   watch(listener: (ticketId: string, inMs: number) => void): () => void;
   close(): void;
   /**
-   * True if the store keeps tickets apart from the key's record, so that the session writes none. `read` then shows a free
-   * key as reserved while it is another waiter's turn, and the write that follows an acquire's read deletes its ticket. Such a
-   * store can't have {@link Store.batches}.
+   * True if the store keeps tickets apart from the key's record, so that the session writes none. `read` then
+   * shows a free key as reserved while it is another waiter's turn, and the write that follows an acquire's
+   * read deletes its ticket. Such a store can't have {@link Store.batches}.
    */
   readonly keepsTickets?: boolean;
-  /** Called when the ticket joins the wait queue, or renews its entry. A store that keeps tickets starts to write it now. */
+  /**
+   * Called when the ticket joins the wait queue, or renews its entry. A store that keeps tickets starts to
+   * write it now.
+   */
   joined?(ticket: Ticket): void;
-  /** Called when the ticket is no longer waiting. A store that keeps tickets deletes it. The result must not reject. */
+  /**
+   * Called when the ticket is no longer waiting. A store that keeps tickets deletes it. The result must not
+   * reject.
+   */
   left?(ticketId: string): Promise<void> | void;
 }

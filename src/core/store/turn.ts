@@ -1,6 +1,6 @@
 /**
- * Decides when a busy store's batch leaves: at the end of the turn of the event loop, so that calls from separate
- * HTTP requests share it. `process.nextTick` would run after each of their callbacks.
+ * Decides when a busy store's batch leaves: at the end of the turn of the event loop, so that calls from
+ * separate HTTP requests share it. `process.nextTick` would run after each of their callbacks.
  */
 import type { Turn } from "../protocol/time.js";
 import { realTime } from "../runtime/real-time.js";
@@ -34,7 +34,8 @@ function hurry(): void {
   if (isHurried) return;
   isHurried = true;
   realTime.nextTick(endCallback);
-  // After a timer, ticks run before promises, and a store may await something before its operation joins a batch.
+  // After a timer, ticks run before promises, and a store may await something before its operation joins a
+  // batch.
   void Promise.resolve().then(() => realTime.nextTick(sendWaiting));
 }
 
@@ -53,7 +54,8 @@ function endCallback(): void {
 }
 
 function add(send: () => void): void {
-  // `process.exit()` ends the turn too, and a release that stayed behind would block its key until it expires.
+  // `process.exit()` ends the turn too, and a release that stayed behind would block its key until it
+  // expires.
   if (waiting.size === 0) process.on("exit", sendWaiting);
   waiting.add(send);
 }

@@ -6,15 +6,19 @@ import type { ScheduledFunction, ScheduleOptions } from "../../jobs/schedule/sch
 /** Options for {@link Cron}. */
 export interface CronOptions extends Omit<ScheduleOptions, "cron" | "timeZone"> {
   /**
-   * Identifies the job on all instances, and in `quorum-lock jobs`. Default: "Class.method". Set it if a bundler
-   * minifies class names, or if another application with the same class and method shares the backends.
+   * Identifies the job on all instances, and in `quorum-lock jobs`. Default: "Class.method". Set it if a
+   * bundler minifies class names, or if another application with the same class and method shares the
+   * backends.
    */
   readonly name?: string | undefined;
   /** An IANA time zone such as "Europe/Berlin". Default: the `timeZone` of `LockModule`, or else "UTC". */
   readonly timeZone?: string | undefined;
   /** If true, this instance does not schedule the job. Default: false. */
   readonly disabled?: boolean | undefined;
-  /** Accepted for compatibility with `@nestjs/schedule`. It has no effect, because a run always waits for the previous one. */
+  /**
+   * Accepted for compatibility with `@nestjs/schedule`. It has no effect, because a run always waits for the
+   * previous one.
+   */
   readonly waitForCompletion?: boolean | undefined;
 }
 
@@ -33,8 +37,9 @@ export interface CronDeclaration {
 }
 
 /**
- * The declarations are stored on the prototype rather than on the method, which another decorator may replace. The
- * symbol is registered because an application may load both the CommonJS and the ES module build of this package.
+ * The declarations are stored on the prototype rather than on the method, which another decorator may
+ * replace. The symbol is registered because an application may load both the CommonJS and the ES module build
+ * of this package.
  */
 const DECLARATIONS = Symbol.for("quorum-lock.nestjs.cron");
 
@@ -53,11 +58,12 @@ const OPTIONS = optionNames<CronOptions>({
 });
 
 /**
- * Runs a method of a provider or controller on one instance of the application at each scheduled time. It replaces
- * `@Cron` from `@nestjs/schedule`, and requires `LockModule`.
+ * Runs a method of a provider or controller on one instance of the application at each scheduled time. It
+ * replaces `@Cron` from `@nestjs/schedule`, and requires `LockModule`.
  *
- * `cron` has five fields, or six with a leading seconds field. `CronExpression` values are supported. The method is
- * called with a `ScheduledRun`. If it throws, the error is logged and the run is recorded as failed.
+ * `cron` has five fields, or six with a leading seconds field. `CronExpression` values are supported. The
+ * method is called with a `ScheduledRun`. If it throws, the error is logged and the run is recorded as
+ * failed.
  *
  * Throws `INVALID_OPTION` for an unknown option or a static method. The application fails to start with
  * `INVALID_OPTION` if a value is invalid, if two jobs have the same name, or if the class is not a singleton.
@@ -95,7 +101,10 @@ export function Cron(cron: string, options: CronOptions = {}): CronDecorator {
   };
 }
 
-/** Includes inherited methods. As in `@nestjs/schedule`, a method that is overridden loses its decorator. @internal */
+/**
+ * Includes inherited methods. As in `@nestjs/schedule`, a method that is overridden loses its decorator.
+ * @internal
+ */
 export function declarationsOf(instance: object): readonly CronDeclaration[] {
   const prototype = Reflect.getPrototypeOf(instance);
   if (prototype === null) return [];

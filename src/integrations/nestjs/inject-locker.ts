@@ -1,7 +1,10 @@
 /** How a provider gets the application's locker. */
 import { Inject } from "@nestjs/common";
 
-/** The injection token of the `Locker` that `LockModule` provides, for `app.get(LOCKER)` and `inject: [LOCKER]`. */
+/**
+ * The injection token of the `Locker` that `LockModule` provides, for `app.get(LOCKER)` and
+ * `inject: [LOCKER]`.
+ */
 export const LOCKER: unique symbol = Symbol.for("quorum-lock.nestjs.locker");
 
 /**

@@ -1,4 +1,6 @@
-/** Starts the jobs after the rest of the application has started, and drains them before any of it shuts down. */
+/**
+ * Starts the jobs after the rest of the application has started, and drains them before any of it shuts down.
+ */
 import type {
   LoggerService,
   OnApplicationBootstrap,
@@ -41,7 +43,8 @@ export class Lifecycle implements OnApplicationBootstrap, OnModuleDestroy, OnApp
       for (const job of found) await this.#schedule(job);
       this.#warnAboutTimeZone(found);
     } catch (error) {
-      // NestJS 11 calls no shutdown hooks after a failed start, so the jobs scheduled so far would keep running.
+      // NestJS 11 calls no shutdown hooks after a failed start, so the jobs scheduled so far would keep
+      // running.
       await locker.close({ drainMs: options.drainMs });
       throw error;
     }
@@ -84,8 +87,8 @@ export class Lifecycle implements OnApplicationBootstrap, OnModuleDestroy, OnApp
   }
 
   /**
-   * `@nestjs/schedule` defaults to the host's time zone. We do not, because two hosts in different zones would both run
-   * a daily job. But a job that was migrated must not move by some hours unnoticed.
+   * `@nestjs/schedule` defaults to the host's time zone. We do not, because two hosts in different zones
+   * would both run a daily job. But a job that was migrated must not move by some hours unnoticed.
    */
   #warnAboutTimeZone(found: readonly FoundJob[]): void {
     const { options, logger } = this.#context;

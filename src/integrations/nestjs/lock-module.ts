@@ -1,4 +1,7 @@
-/** The NestJS module. Its decorators are applied as functions, so this package needs no decorator support to compile. */
+/**
+ * The NestJS module. Its decorators are applied as functions, so this package needs no decorator support to
+ * compile.
+ */
 import { Global, Logger, Module, type DynamicModule } from "@nestjs/common";
 import { ModulesContainer } from "@nestjs/core";
 import type { Locker } from "../../core/api/locker.js";
@@ -24,9 +27,10 @@ const ASYNC_OPTIONS = optionNames<LockModuleAsyncOptions>({ imports: true, injec
 const LOG_CONTEXT = "LockModule";
 
 /**
- * Provides a `Locker` to the whole application, and schedules the methods that are decorated with `@Cron`. Import it
- * once, in the root module. Without options, it reads the configuration as `openLocker` does, for example from
- * `QUORUM_LOCK_BACKENDS`. If no backend is configured, the application fails to start with `INVALID_CONFIG`.
+ * Provides a `Locker` to the whole application, and schedules the methods that are decorated with `@Cron`.
+ * Import it once, in the root module. Without options, it reads the configuration as `openLocker` does, for
+ * example from `QUORUM_LOCK_BACKENDS`. If no backend is configured, the application fails to start with
+ * `INVALID_CONFIG`.
  *
  * On shutdown, running jobs get `drainMs` to finish before any other module's shutdown hook is called. Call
  * `app.enableShutdownHooks()`, or NestJS runs no hooks on SIGTERM.
@@ -83,7 +87,8 @@ async function provideLocker(
   rejectOldPackage("@nestjs/common", "LockModule needs");
   rejectOldPackage("@nestjs/core", "LockModule needs");
 
-  // A plain import next to `forRoot` is a second module. Its locker might use other backends and run every job again.
+  // A plain import next to `forRoot` is a second module. Its locker might use other backends and run every
+  // job again.
   const { length } = lockModulesIn(modules);
   if (length > 1) {
     throw new InvalidOptionError(
@@ -102,9 +107,10 @@ async function provideLocker(
 function provideLifecycle(
   ...[locker, options, jobs, modules]: [Locker, ResolvedModuleOptions, RunningJobs, ModulesContainer]
 ): Lifecycle {
-  // NestJS calls shutdown hooks in the order of each module's distance from the root, and startup hooks in reverse.
-  // Global modules come last in a shutdown, so a database module could close its pool under a running job. A distance
-  // below the root's makes this module the last to start and the first to stop, whatever the order of the imports.
+  // NestJS calls shutdown hooks in the order of each module's distance from the root, and startup hooks in
+  // reverse. Global modules come last in a shutdown, so a database module could close its pool under a
+  // running job. A distance below the root's makes this module the last to start and the first to stop,
+  // whatever the order of the imports.
   for (const module of lockModulesIn(modules)) module.distance = -1;
 
   return new Lifecycle({ locker, jobs, options, modules, logger: new Logger(LOG_CONTEXT) });

@@ -9,13 +9,18 @@ import { LIMITS } from "../../core/options/limits.js";
 
 /** Options for `LockModule.forRoot`. Those that are not listed here are passed to `openLocker`. */
 export interface LockModuleOptions extends OpenLockerOptions, JobsOptions {
-  /** The IANA time zone for `@Cron` jobs that don't specify one. Default: "UTC", regardless of the host's time zone. */
+  /**
+   * The IANA time zone for `@Cron` jobs that don't specify one. Default: "UTC", regardless of the host's time
+   * zone.
+   */
   readonly timeZone?: string | undefined;
-  /** If false, this instance schedules no `@Cron` jobs, which is useful for tests and scripts. Default: true. */
+  /**
+   * If false, this instance schedules no `@Cron` jobs, which is useful for tests and scripts. Default: true.
+   */
   readonly cronJobs?: boolean | undefined;
   /**
-   * The total time that a shutdown waits for running jobs and held locks, in milliseconds. After half of it, jobs with retries
-   * are asked to hand their runs over. Default: 20,000.
+   * The total time that a shutdown waits for running jobs and held locks, in milliseconds. After half of it,
+   * jobs with retries are asked to hand their runs over. Default: 20,000.
    */
   readonly drainMs?: number | undefined;
 }
@@ -40,7 +45,9 @@ export interface ResolvedModuleOptions extends JobsOptions {
 /** Kubernetes kills a pod 30 seconds after SIGTERM by default, and the other modules need some time too. */
 const DRAIN_MS_DEFAULT = 20_000;
 
-/** Throws `INVALID_OPTION`. `openLocker` checks its own options, and `Jobs.schedule` the time zone. @internal */
+/**
+ * Throws `INVALID_OPTION`. `openLocker` checks its own options, and `Jobs.schedule` the time zone. @internal
+ */
 export function resolveModuleOptions(options: LockModuleOptions): ResolvedModuleOptions {
   if (typeof options !== "object" || options === null) {
     throw new InvalidOptionError("options", "an object", options);

@@ -7,7 +7,10 @@ export class RunningJobs {
   /** The calls of `runOnce` that are in progress, with the name of each job. */
   readonly #runs = new Map<Promise<unknown>, string>();
 
-  /** Tracks every call of `schedule` and `runOnce`, because providers may also get these jobs with `createJobs`. */
+  /**
+   * Tracks every call of `schedule` and `runOnce`, because providers may also get these jobs with
+   * `createJobs`.
+   */
   watch(jobs: Jobs): void {
     const schedule = jobs.schedule.bind(jobs);
     jobs.schedule = async (...args) => this.#add(await schedule(...args));
@@ -20,7 +23,10 @@ export class RunningJobs {
     };
   }
 
-  /** Stops all schedules and waits for the runs in progress. Resolves to the names of those that outlast `drainMs`. */
+  /**
+   * Stops all schedules and waits for the runs in progress. Resolves to the names of those that outlast
+   * `drainMs`.
+   */
   async drain(drainMs: number): Promise<readonly string[]> {
     const stopping = [...this.#schedules].map((job) => job.stop());
     const finished = Promise.allSettled([...stopping, ...this.#runs.keys()]);

@@ -37,7 +37,10 @@ interface Held {
   readonly sinceMs: number;
 }
 
-/** How long a failed acquire counts as evidence that another process holds the lock. We never hear of its release. */
+/**
+ * How long a failed acquire counts as evidence that another process holds the lock. We never hear of its
+ * release.
+ */
 const EVIDENCE_TTL_MS = 300_000;
 
 export function countLocks(
@@ -141,7 +144,8 @@ function jobGauges(job: JobReport): readonly Reading<GaugeName>[] {
   const isRunning = state === "running" || problems.includes("hung");
   const seconds = (ms: number | undefined): number | undefined => (ms === undefined ? undefined : ms / 1_000);
 
-  // A state that ends becomes 0, because the SDK of OpenTelemetry repeats the last value of a gauge that disappears.
+  // A state that ends becomes 0, because the SDK of OpenTelemetry repeats the last value of a gauge that
+  // disappears.
   const values: Partial<Record<GaugeName, number | undefined>> = {
     jobSucceeded: seconds(succeededAt?.getTime()),
     jobFailed: seconds(lastFailureMs(job)),
@@ -156,8 +160,8 @@ function jobGauges(job: JobReport): readonly Reading<GaugeName>[] {
 }
 
 /**
- * Alerts compare this time with that of the last success. Two hosts may have recorded the two, and a frozen host may
- * finish late, so the time is adjusted to give the same order as `quorum-lock jobs`.
+ * Alerts compare this time with that of the last success. Two hosts may have recorded the two, and a frozen
+ * host may finish late, so the time is adjusted to give the same order as `quorum-lock jobs`.
  */
 function lastFailureMs({ lastFailure, succeededAt, problems }: JobReport): number | undefined {
   const failedMs = (lastFailure?.endedAt ?? lastFailure?.startedAt)?.getTime();

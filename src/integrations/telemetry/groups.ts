@@ -1,4 +1,7 @@
-/** Groups keys for metric labels. A key is never a label itself, because that would make cardinality unbounded. */
+/**
+ * Groups keys for metric labels. A key is never a label itself, because that would make cardinality
+ * unbounded.
+ */
 import type { LossReason } from "../../core/errors/errors.js";
 import { LABEL, type CounterName, type Labels } from "./instruments.js";
 
@@ -41,8 +44,8 @@ export interface Group {
 }
 
 /**
- * Returns a function that finds a key's group, and adds the counters of each new group to `counters`. If `groupKey`
- * throws or returns no string, the key counts as {@link OTHER}, so that no lock goes uncounted.
+ * Returns a function that finds a key's group, and adds the counters of each new group to `counters`. If
+ * `groupKey` throws or returns no string, the key counts as {@link OTHER}, so that no lock goes uncounted.
  */
 export function createGroups(
   groupKey: ((key: string) => string) | undefined,

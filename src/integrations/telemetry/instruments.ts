@@ -91,7 +91,9 @@ export const GAUGES = {
 } as const;
 export type GaugeName = keyof typeof GAUGES;
 
-/** The upper bounds of the histogram buckets in seconds, from one fast round trip to a job that takes hours. */
+/**
+ * The upper bounds of the histogram buckets in seconds, from one fast round trip to a job that takes hours.
+ */
 export const BUCKETS: readonly number[] = [0.0005, 0.002, 0.01, 0.05, 0.2, 1, 5, 20, 60, 300, 1_800, 7_200];
 
 /** Labels of Prometheus, attributes of OpenTelemetry. */

@@ -16,8 +16,9 @@ import { requireJobStorage } from "../records/require-job-storage.js";
 const JOBS_AT_ONCE = 512;
 
 /**
- * The jobs, sorted by name. If too few backends respond or can list jobs, it yields those that it finds, and then rejects
- * with a backend's error. It does the same if a newer version has written some of the records. @internal
+ * The jobs, sorted by name. If too few backends respond or can list jobs, it yields those that it finds, and
+ * then rejects with a backend's error. It does the same if a newer version has written some of the records.
+ * @internal
  */
 export async function* listJobs(core: JobCore): AsyncGenerator<JobReport, void, undefined> {
   const { names, gap } = await jobNames(core);
@@ -62,7 +63,9 @@ async function jobNames(core: JobCore): Promise<{ readonly names: readonly strin
   };
 }
 
-/** Resolves to undefined if there is no such job. Rejects with a backend's error if too few respond. @internal */
+/**
+ * Resolves to undefined if there is no such job. Rejects with a backend's error if too few respond. @internal
+ */
 export async function getJob(core: JobCore, name: string): Promise<JobReport | undefined> {
   await learnMembership(core);
   return reportOf(core, name);
@@ -78,7 +81,10 @@ export function reportOf(core: JobCore, name: string): Promise<JobReport | undef
   });
 }
 
-/** Resolves to the job as it was. Rejects with the error of a backend unless a quorum has the change. @internal */
+/**
+ * Resolves to the job as it was. Rejects with the error of a backend unless a quorum has the change.
+ * @internal
+ */
 export async function forgetJob(core: JobCore, name: string): Promise<JobReport | undefined> {
   await learnMembership(core);
   return core.jobQueue.run("start", async () => {
@@ -90,7 +96,8 @@ export async function forgetJob(core: JobCore, name: string): Promise<JobReport 
     };
 
     if (!exists(snapshot)) {
-      // An earlier forget may not be durable yet, or may have missed a server. Either could bring the job back.
+      // An earlier forget may not be durable yet, or may have missed a server. Either could bring the job
+      // back.
       if (snapshot.record.tombstone !== undefined) await write(snapshot.record);
       return undefined;
     }
@@ -133,7 +140,10 @@ function noQuorumError(core: JobCore): Error {
   );
 }
 
-/** The first fault, with the others in its message. On its own, it would read like the harmless loss of one server. */
+/**
+ * The first fault, with the others in its message. On its own, it would read like the harmless loss of one
+ * server.
+ */
 function combined([first, ...others]: readonly BackendError[]): BackendError | undefined {
   if (first === undefined || others.length === 0) return first;
   const rest = others.map(({ backend, detail }) => ({

@@ -4,8 +4,8 @@ import type { LeaseEvent } from "../../core/locker/report/events.js";
 /** The events of a locker's jobs, by name. Their warnings go to the locker's `warning` event. */
 export interface JobEvents {
   /**
-   * A job attempt in this process threw an error, timed out, or returned after it had lost its lock. If no caller receives that error, as with `schedule`, there
-   * is also a `warning`.
+   * A job attempt in this process threw an error, timed out, or returned after it had lost its lock. If no
+   * caller receives that error, as with `schedule`, there is also a `warning`.
    */
   readonly jobFailed: {
     readonly job: string;
@@ -18,8 +18,8 @@ export interface JobEvents {
     readonly error: unknown;
   };
   /**
-   * This process did not start a run, usually because another process did. If `schedule` finds that no host will start
-   * a scheduled run, it emits a `warning` instead.
+   * This process did not start a run, usually because another process did. If `schedule` finds that no host
+   * will start a scheduled run, it emits a `warning` instead.
    */
   readonly jobSkipped: {
     readonly job: string;

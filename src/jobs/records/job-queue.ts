@@ -1,9 +1,9 @@
 /**
  * Limits how many jobs of one locker talk to the servers at once. It does not limit how many run.
  *
- * Without it, 3,000 jobs that are due in the same second all wait for the same connection to PostgreSQL. That wait
- * counts against their request timeouts, so they give up, retry, and report a healthy server as unreachable. Timeouts start
- * only once a job has left this queue.
+ * Without it, 3,000 jobs that are due in the same second all wait for the same connection to PostgreSQL. That
+ * wait counts against their request timeouts, so they give up, retry, and report a healthy server as
+ * unreachable. Timeouts start only once a job has left this queue.
  */
 import { ClosedError } from "../../core/errors/errors.js";
 import type { LockerCore } from "../../core/locker/core.js";
@@ -91,8 +91,8 @@ export class JobQueue {
   }
 
   /**
-   * A job moves on as soon as a quorum has answered. Next to two fast servers, a third one that is merely distant would
-   * build up a backlog until its requests time out. A server that has failed is not waited for.
+   * A job moves on as soon as a quorum has answered. Next to two fast servers, a third one that is merely
+   * distant would build up a backlog until its requests time out. A server that has failed is not waited for.
    */
   async #waitForSlowBackends(interruption: Interruption): Promise<void> {
     const { endpoints, system } = this.#core;

@@ -1,4 +1,6 @@
-/** A job record as JSON that an operator can read. It is pure ASCII, so no database encoding can change it. */
+/**
+ * A job record as JSON that an operator can read. It is pure ASCII, so no database encoding can change it.
+ */
 import { formatValue } from "../../core/errors/errors.js";
 import {
   mergeJobs,
@@ -58,9 +60,9 @@ export function formatStoredJob({ record, claimedMs, rebuiltMs }: StoredJob): st
 /**
  * Never throws. `text` is undefined if the server has no record.
  *
- * Damage rarely leaves valid JSON. So an object with a `format` that we can't read in full counts as a newer version's, even
- * if it only has one unknown field or outcome. If it counted as corrupt, it would be replaced: the job would lose its history,
- * and its last run could start again.
+ * Damage rarely leaves valid JSON. So an object with a `format` that we can't read in full counts as a newer
+ * version's, even if it only has one unknown field or outcome. If it counted as corrupt, it would be
+ * replaced: the job would lose its history, and its last run could start again.
  */
 export function parseStoredJob(
   text: string | undefined,
@@ -268,7 +270,10 @@ class Fields {
     return this.has(name) ? this.time(name) : undefined;
   }
 
-  /** Throws if this object, or one inside it, has a field that nothing has read. A write would drop that field. */
+  /**
+   * Throws if this object, or one inside it, has a field that nothing has read. A write would drop that
+   * field.
+   */
   rejectUnread(): void {
     const name = Object.keys(this.#values).find((each) => !this.#namesRead.includes(each));
     if (name !== undefined) throw new FieldError(`its field ${formatValue(this.#path + name)} is unknown`);

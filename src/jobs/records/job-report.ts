@@ -1,4 +1,7 @@
-/** A job and its runs, as operators and metrics see them. Times are by the clock of the host that recorded them. */
+/**
+ * A job and its runs, as operators and metrics see them. Times are by the clock of the host that recorded
+ * them.
+ */
 import {
   attemptsStarted,
   repeatedMs,
@@ -21,8 +24,8 @@ export interface RunReport {
    * - "succeeded": the job returned before its signal had aborted.
    * - "failed": the job threw.
    * - "timed-out": it exceeded `timeoutMs`.
-   * - "interrupted": it may have stopped halfway. Its host stopped or lost the lock, its caller's signal aborted, or its command exited after it had been
-   *   sent a signal.
+   * - "interrupted": it may have stopped halfway. Its host stopped or lost the lock, its caller's signal
+   *   aborted, or its command exited after it had been sent a signal.
    * - "handed-over": its host was shutting down, so it stopped early and left the rest to another host.
    * - "skipped": it was not started.
    */
@@ -35,7 +38,10 @@ export interface RunReport {
   /** The host that ran or skipped it. */
   readonly label: string;
   readonly token: number | undefined;
-  /** The host and the fencing token of the latest earlier attempt that was interrupted. Check it for half-finished work. */
+  /**
+   * The host and the fencing token of the latest earlier attempt that was interrupted. Check it for
+   * half-finished work.
+   */
   readonly interrupted: { readonly label: string; readonly token: number } | undefined;
   /** The number of scheduled runs that were missed between the previous run and this one. */
   readonly missed: number;
@@ -46,17 +52,21 @@ export interface RunReport {
 /** A job, as `quorum-lock jobs` shows it. */
 export interface JobReport {
   readonly name: string;
-  /** The outcome of the most recently started run; "retrying" while a failed run waits for `retryAt`, and "scheduled" before the first run. */
+  /**
+   * The outcome of the most recently started run; "retrying" while a failed run waits for `retryAt`, and
+   * "scheduled" before the first run.
+   */
   readonly state: Outcome | "retrying" | "scheduled";
   /**
    * What needs attention. Empty for a healthy job.
    *
-   * - "failed": the last attempt (not counting one in progress) failed, timed out or was interrupted, even if a retry is pending.
-   *   Or it was handed over, and no host has taken it within two minutes.
+   * - "failed": the last attempt (not counting one in progress) failed, timed out or was interrupted, even if
+   *   a retry is pending. Or it was handed over, and no host has taken it within two minutes.
    * - "hung": the last run has timed out, but is ignoring its abort signal and still holds the lock.
    * - "skipped": a scheduled run has been skipped since the last run ended.
    * - "overdue": `nextRunAt` is more than two minutes in the past.
-   * - "blocked": a host with an incorrect clock has recorded a run in the future, so no earlier run can start.
+   * - "blocked": a host with an incorrect clock has recorded a run in the future, so no earlier run can
+   *   start.
    * - "corrupt": see `corruption`.
    */
   readonly problems: readonly JobProblem[];
@@ -65,7 +75,10 @@ export interface JobReport {
   readonly timeZone: string | undefined;
   /** Undefined for a job started by an external scheduler. */
   readonly nextRunAt: Date | undefined;
-  /** When the next attempt of a run that failed or was handed over is due. Undefined if no host has started the retry two minutes later. */
+  /**
+   * When the next attempt of a run that failed or was handed over is due. Undefined if no host has started
+   * the retry two minutes later.
+   */
   readonly retryAt: Date | undefined;
   /** The latest scheduled time that a host has claimed. */
   readonly scheduledAt: Date | undefined;
@@ -73,7 +86,10 @@ export interface JobReport {
   readonly lastRun: RunReport | undefined;
   /** When the last successful run ended. */
   readonly succeededAt: Date | undefined;
-  /** The last attempt that failed, timed out or was interrupted, however long ago. Also a handover that no host has taken. */
+  /**
+   * The last attempt that failed, timed out or was interrupted, however long ago. Also a handover that no
+   * host has taken.
+   */
   readonly lastFailure: RunReport | undefined;
   /** The scheduled time of the skipped run, if `problems` includes "skipped". */
   readonly skippedAt: Date | undefined;

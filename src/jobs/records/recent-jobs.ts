@@ -1,6 +1,6 @@
 /**
- * Remembers the job records that a session has just read or written, so that the next write needn't read them again.
- * A write is conditional on the remembered version, so a stale entry only costs a conflict.
+ * Remembers the job records that a session has just read or written, so that the next write needn't read them
+ * again. A write is conditional on the remembered version, so a stale entry only costs a conflict.
  */
 import type { ParsedJob } from "../rules/job-copy.js";
 import type { Read } from "../../core/store/store.js";
@@ -14,7 +14,10 @@ export interface RecentJob<Version> {
   readonly readAtMs: number;
 }
 
-/** A write may be this late anyway, if the network is slow. So the store needs no stronger versions than before. */
+/**
+ * A write may be this late anyway, if the network is slow. So the store needs no stronger versions than
+ * before.
+ */
 const MAX_AGE_MS = 1_000;
 
 export class RecentJobs<Version> {
@@ -38,7 +41,10 @@ export class RecentJobs<Version> {
     this.#byName.delete(name);
   }
 
-  /** Each entry serves one write. Its `wallMs` is advanced to the present, as if its reply had only just arrived. */
+  /**
+   * Each entry serves one write. Its `wallMs` is advanced to the present, as if its reply had only just
+   * arrived.
+   */
   take(name: string): RecentJob<Version> | undefined {
     const job = this.#byName.get(name);
     this.#byName.delete(name);

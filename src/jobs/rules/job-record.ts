@@ -1,20 +1,21 @@
 /**
  * The record of a job: its schedule, the scheduled time that was claimed last, and its recent runs.
  *
- * Every server has a copy, and nobody ever replaces a copy: writers merge into it, field by field. So a host that lost
- * its lock and writes late can complete its own run, but cannot hide a newer attempt. Any host may
- * write back what it knows at any time. This is a state-based CRDT (Shapiro et al., "Conflict-free Replicated Data
- * Types", 2011).
+ * Every server has a copy, and nobody ever replaces a copy: writers merge into it, field by field. So a host
+ * that lost its lock and writes late can complete its own run, but cannot hide a newer attempt. Any host may
+ * write back what it knows at any time. This is a state-based CRDT (Shapiro et al., "Conflict-free Replicated
+ * Data Types", 2011).
  *
- * Times are in milliseconds since 1970. Claims and schedule changes are ordered by revisions, not by times; see
- * {@link nextRevision}.
+ * Times are in milliseconds since 1970. Claims and schedule changes are ordered by revisions, not by times;
+ * see {@link nextRevision}.
  */
 
 export interface JobRecord {
   readonly claim: Claim | undefined;
   /**
-   * The highest revision with which a host has set out to start an attempt; 0 if none has. An attempt with a lower revision
-   * must not start. It is the promise of Paxos (Lamport, "Paxos Made Simple", 2001); see `jobs/run/start.ts`.
+   * The highest revision with which a host has set out to start an attempt; 0 if none has. An attempt with a
+   * lower revision must not start. It is the promise of Paxos (Lamport, "Paxos Made Simple", 2001); see
+   * `jobs/run/start.ts`.
    */
   readonly fence: number;
   readonly schedule: StoredSchedule | undefined;
@@ -25,7 +26,10 @@ export interface JobRecord {
   readonly tombstone: Tombstone | undefined;
 }
 
-/** The latest scheduled time for which a lock holder was about to start the job. Earlier times never start again. */
+/**
+ * The latest scheduled time for which a lock holder was about to start the job. Earlier times never start
+ * again.
+ */
 export interface Claim {
   /** For a job with a period instead of scheduled times, approximately when the run started. */
   readonly scheduledMs: number;
@@ -35,9 +39,9 @@ export interface Claim {
 }
 
 /**
- * Whether and until when a run may be retried. Its first attempt records this, and no later options extend it. Suppose a
- * payout without retries loses its host, and is finished by hand. Three weeks later, a version with retries is deployed. Going
- * by its own options, that version would start the old run again.
+ * Whether and until when a run may be retried. Its first attempt records this, and no later options extend
+ * it. Suppose a payout without retries loses its host, and is finished by hand. Three weeks later, a version
+ * with retries is deployed. Going by its own options, that version would start the old run again.
  */
 export interface RetryTerms {
   readonly maxAttempts: number;
@@ -66,11 +70,13 @@ export interface RunInputs {
 
 /**
  * - "running": no result has been recorded.
- * - "interrupted": its host stopped or lost the lock, or the job was aborted. It may have done none, some or all of its work.
+ * - "interrupted": its host stopped or lost the lock, or the job was aborted. It may have done none, some or
+ *   all of its work.
  * - "skipped": it never started.
  * - "handed-over": it stopped early because its host was shutting down, and left the rest to another attempt.
  *
- * The order matters: if two copies disagree about the same attempt, the outcome that is listed later wins the merge.
+ * The order matters: if two copies disagree about the same attempt, the outcome that is listed later wins the
+ * merge.
  */
 export const OUTCOMES = [
   "running",
@@ -88,8 +94,8 @@ export interface RunEntry {
   /** Undefined for a manual run. */
   readonly scheduledMs: number | undefined;
   /**
-   * The scheduled time that a manual run was given: its own start, unless it repeats another run. Undefined if it was
-   * given none, like the command of `quorum-lock run`.
+   * The scheduled time that a manual run was given: its own start, unless it repeats another run. Undefined
+   * if it was given none, like the command of `quorum-lock run`.
    */
   readonly forMs?: number | undefined;
   /** See {@link RunInputs}. */
@@ -98,7 +104,10 @@ export interface RunEntry {
   readonly attempt: number;
   /** How many attempts of this run were handed over, including this one. */
   readonly handovers?: number | undefined;
-  /** This retry was recorded, but never started. The outcome, times, host and reason are those of the attempt before it. */
+  /**
+   * This retry was recorded, but never started. The outcome, times, host and reason are those of the attempt
+   * before it.
+   */
   readonly isWithdrawn?: true | undefined;
   readonly outcome: Outcome;
   readonly startedMs: number;
@@ -170,7 +179,10 @@ export function withRun(record: JobRecord, run: RunEntry): JobRecord {
   });
 }
 
-/** Adds a scheduled time that no host has claimed. If some host did run it after all, that run takes precedence. */
+/**
+ * Adds a scheduled time that no host has claimed. If some host did run it after all, that run takes
+ * precedence.
+ */
 export function withSkip(
   record: JobRecord,
   skip: { readonly scheduledMs: number; readonly reason: string; readonly label: string },
@@ -182,9 +194,9 @@ export function withSkip(
 }
 
 /**
- * A revision above all those in `record`: a Lamport clock that starts from `floor`, which is a fencing token or the
- * time in microseconds. A plain counter would start over after a data loss, and a host that writes back an old schedule
- * would then override a newer one.
+ * A revision above all those in `record`: a Lamport clock that starts from `floor`, which is a fencing token
+ * or the time in microseconds. A plain counter would start over after a data loss, and a host that writes
+ * back an old schedule would then override a newer one.
  */
 export function nextRevision(record: JobRecord, floor: number): number {
   const { claim, fence, schedule, runs, lastSuccess, lastFailure, tombstone } = record;
@@ -193,8 +205,8 @@ export function nextRevision(record: JobRecord, floor: number): number {
 }
 
 /**
- * Deletes everything but the claim, without which the last run would start again. A claim in the future, left by a host
- * with a wrong clock, is moved back to the current time.
+ * Deletes everything but the claim, without which the last run would start again. A claim in the future, left
+ * by a host with a wrong clock, is moved back to the current time.
  */
 export function withTombstone(record: JobRecord, nowMs: number, toleranceMs: number): JobRecord {
   const revision = nextRevision(record, nowMs * 1000);
@@ -209,8 +221,8 @@ export function withTombstone(record: JobRecord, nowMs: number, toleranceMs: num
 }
 
 /**
- * Records that the runs for which `isAbandoned` holds will get no result from their hosts. If such a host was only
- * frozen, its late result still takes precedence.
+ * Records that the runs for which `isAbandoned` holds will get no result from their hosts. If such a host was
+ * only frozen, its late result still takes precedence.
  */
 export function withAbandonedRuns(record: JobRecord, isAbandoned: (run: RunEntry) => boolean): JobRecord {
   return record.runs
@@ -283,7 +295,10 @@ export function isFailure({ outcome }: RunEntry): boolean {
   return outcome === "failed" || outcome === "timed-out" || outcome === "interrupted";
 }
 
-/** Where a run belongs in the history. A manual run counts from its end, so the skips that it causes don't push it out. */
+/**
+ * Where a run belongs in the history. A manual run counts from its end, so the skips that it causes don't
+ * push it out.
+ */
 export function positionMs(run: RunEntry): number {
   return run.scheduledMs ?? run.endedMs ?? run.startedMs;
 }
@@ -294,8 +309,8 @@ function afterTombstone(record: JobRecord, tombstone: Tombstone | undefined): Jo
   const kept = <Part extends { readonly revision: number }>(part: Part | undefined): Part | undefined =>
     part !== undefined && part.revision > revision ? part : undefined;
 
-  // Any other claim survives. A run may have been claimed while the operator's command was in flight, and deleting
-  // that claim would let a late host start the run again.
+  // Any other claim survives. A run may have been claimed while the operator's command was in flight, and
+  // deleting that claim would let a late host start the run again.
   const { claim } = record;
   const isVoid =
     claim !== undefined &&
@@ -323,8 +338,8 @@ function mergeRuns(all: readonly RunEntry[]): readonly RunEntry[] {
   }
   const sorted = [...byRun.values()].sort((a, b) => positionMs(b) - positionMs(a) || compareAttempts(b, a));
 
-  // A hung run causes one skip after another, and they must not push it out of the history. Nor must manual runs push out
-  // the last scheduled one, which would end its retries.
+  // A hung run causes one skip after another, and they must not push it out of the history. Nor must manual
+  // runs push out the last scheduled one, which would end its retries.
   const lastClaimed = sorted.find(({ scheduledMs, attempt }) => scheduledMs !== undefined && attempt > 0);
   const pinned = new Set([latestStarted(sorted), lastClaimed].filter((run) => run !== undefined));
   let room = MAX_RUNS - pinned.size;
@@ -338,7 +353,8 @@ function compareAttempts(a: RunEntry, b: RunEntry): number {
     a.revision - b.revision ||
     a.token - b.token ||
     a.attempt - b.attempt ||
-    // Another host may have found a retry without its lock, and called it interrupted, before it was withdrawn.
+    // Another host may have found a retry without its lock, and called it interrupted, before it was
+    // withdrawn.
     Number(a.isWithdrawn ?? false) - Number(b.isWithdrawn ?? false) ||
     OUTCOMES.indexOf(a.outcome) - OUTCOMES.indexOf(b.outcome) ||
     (a.endedMs ?? 0) - (b.endedMs ?? 0) ||

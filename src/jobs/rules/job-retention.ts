@@ -1,9 +1,9 @@
 /**
  * When a job record may expire, and why that never repeats a run.
  *
- * A missing record reads as "has not run". So a record must outlive every question about the runs that it has claimed. A
- * claim is written no earlier than its scheduled time, and callers may only ask about the last 40 days. Each server keeps
- * the record for a day longer than that, counted from its own last write.
+ * A missing record reads as "has not run". So a record must outlive every question about the runs that it has
+ * claimed. A claim is written no earlier than its scheduled time, and callers may only ask about the last 40
+ * days. Each server keeps the record for a day longer than that, counted from its own last write.
  */
 import { nextRevision, type JobRecord } from "./job-record.js";
 import type { RunIdentity } from "./last-run.js";
@@ -22,8 +22,9 @@ export function mayExpire(record: JobRecord): boolean {
 }
 
 /**
- * True if the servers may have expired the claim of this run, so that it must not start. Suppose a call is made for a time
- * 39 days ago, and then waits for three days, or its host is suspended. It would find no record, and repeat the run.
+ * True if the servers may have expired the claim of this run, so that it must not start. Suppose a call is
+ * made for a time 39 days ago, and then waits for three days, or its host is suspended. It would find no
+ * record, and repeat the run.
  */
 export function mayHaveExpired(identity: RunIdentity, record: JobRecord, nowMs: number): boolean {
   if (identity.kind === "period") return false;
@@ -32,8 +33,8 @@ export function mayHaveExpired(identity: RunIdentity, record: JobRecord, nowMs: 
 }
 
 /**
- * True if nothing has happened to a job for a whole retention period. Every copy restarts that period on its server, so
- * servers that restart once a month would otherwise pass such a record back and forth forever.
+ * True if nothing has happened to a job for a whole retention period. Every copy restarts that period on its
+ * server, so servers that restart once a month would otherwise pass such a record back and forth forever.
  */
 export function hasLapsed(record: JobRecord, nowMs: number): boolean {
   // Revisions follow the time in microseconds.

@@ -1,6 +1,6 @@
 /**
- * Derives the state of a job from its record, like the status of a Kubernetes CronJob. The `jobs` command and the
- * metrics both use this, so they agree.
+ * Derives the state of a job from its record, like the status of a Kubernetes CronJob. The `jobs` command and
+ * the metrics both use this, so they agree.
  */
 import {
   givenMs,
@@ -18,8 +18,8 @@ import {
 import { pendingRetry } from "./retry.js";
 
 /**
- * - "failed": the last attempt (not counting one in progress) failed, timed out or was interrupted, even if a retry is pending.
- *   Or it was handed over, and no host has taken it.
+ * - "failed": the last attempt (not counting one in progress) failed, timed out or was interrupted, even if a
+ *   retry is pending. Or it was handed over, and no host has taken it.
  * - "hung": the last run has timed out, and still holds the lock.
  * - "skipped": a scheduled run has been skipped since the last run ended.
  * - "overdue": a scheduled time has passed, and no host has started or skipped the run.
@@ -43,7 +43,10 @@ export interface JobStatus {
   readonly problems: readonly JobProblem[];
 }
 
-/** How late a run must be to count as overdue. It allows for a quarantine of the default length and a slow host. */
+/**
+ * How late a run must be to count as overdue. It allows for a quarantine of the default length and a slow
+ * host.
+ */
 export const OVERDUE_MS = 120_000;
 
 export function jobStatus(

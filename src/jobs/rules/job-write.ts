@@ -9,7 +9,10 @@ export interface WriteResult {
   readonly record: JobRecord;
 }
 
-/** `replies` has each member's copy after the write. Returns undefined while the missing ones could still make a quorum. */
+/**
+ * `replies` has each member's copy after the write. Returns undefined while the missing ones could still make
+ * a quorum.
+ */
 export function tallyWrite(
   update: JobUpdate,
   replies: readonly (JobRecord | "fault" | undefined)[],

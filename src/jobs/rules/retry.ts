@@ -1,7 +1,7 @@
 /**
- * When a failed run is retried. A host that sees an attempt fail records the time of the retry, and releases the job's
- * lock. From then on the retry belongs to no host, and starts like any other run. So it survives a deployment, and its
- * fencing token is higher than that of whatever the failed attempt has left running.
+ * When a failed run is retried. A host that sees an attempt fail records the time of the retry, and releases
+ * the job's lock. From then on the retry belongs to no host, and starts like any other run. So it survives a
+ * deployment, and its fencing token is higher than that of whatever the failed attempt has left running.
  *
  * A host that shuts down hands its attempt over in the same way, except that the next attempt is due at once.
  *
@@ -20,7 +20,10 @@ export interface RetryPolicy {
 export interface PendingRetry {
   /** The scheduled time of the run. */
   readonly scheduledMs: number;
-  /** When the attempt before it ended, and when the retry is due. Both are by the clock of that attempt's host. */
+  /**
+   * When the attempt before it ended, and when the retry is due. Both are by the clock of that attempt's
+   * host.
+   */
   readonly failedMs: number;
   readonly retryMs: number;
 }
@@ -50,21 +53,28 @@ export function pendingRetry(record: JobRecord): PendingRetry | undefined {
   return mayStartAgain(record, scheduledMs, Infinity) ? { scheduledMs, failedMs, retryMs } : undefined;
 }
 
-/** When the window for retries that the run's first attempt has recorded closes. Infinity if it has recorded none. */
+/**
+ * When the window for retries that the run's first attempt has recorded closes. Infinity if it has recorded
+ * none.
+ */
 export function retriesEndMs(record: JobRecord, scheduledMs: number): number {
   return scheduledMs + (retryTermsOf(record, scheduledMs)?.windowMs ?? Infinity);
 }
 
-/** Never more than the whole delay. Otherwise a host whose clock is a day ahead would postpone the retry by a day. */
+/**
+ * Never more than the whole delay. Otherwise a host whose clock is a day ahead would postpone the retry by a
+ * day.
+ */
 export function msUntilRetry({ failedMs, retryMs }: PendingRetry, nowMs: number): number {
   return Math.max(0, retryMs - Math.max(nowMs, failedMs));
 }
 
 /**
- * True if it is too early to retry this run. Suppose hosts A and B both wake up for a retry, and A's attempt fails at once.
- * B then gets the lock, and would use up the next retry without any delay.
+ * True if it is too early to retry this run. Suppose hosts A and B both wake up for a retry, and A's attempt
+ * fails at once. B then gets the lock, and would use up the next retry without any delay.
  *
- * `awaited` is the retry that this host has already waited for. That one is due, whatever the wall clocks say.
+ * `awaited` is the retry that this host has already waited for. That one is due, whatever the wall clocks
+ * say.
  */
 export function isTooEarly(
   record: JobRecord,

@@ -1,6 +1,7 @@
 /**
- * What a scheduled job is told about its run. An incremental job processes the time from `previousMs` to `scheduledMs`,
- * so `previousMs` may be too early, which repeats some work, but never too late, which would lose data.
+ * What a scheduled job is told about its run. An incremental job processes the time from `previousMs` to
+ * `scheduledMs`, so `previousMs` may be too early, which repeats some work, but never too late, which would
+ * lose data.
  */
 import {
   attemptsStarted,

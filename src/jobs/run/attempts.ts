@@ -1,4 +1,7 @@
-/** Calls a job once under its lock, and records the result. A retry is another start (`start.ts`), not a loop in here. */
+/**
+ * Calls a job once under its lock, and records the result. A retry is another start (`start.ts`), not a loop
+ * in here.
+ */
 import { elapsedMs } from "../../core/protocol/time.js";
 import { trustedTtlMs } from "../../core/protocol/validity.js";
 import { attemptsStarted, hasSucceeded, runFor } from "../rules/job-record.js";
@@ -68,7 +71,8 @@ export function attemptRun<T>(
   const delayMs = delayAfter(attempt - handovers, { ...run, maxAttempts });
   const recordForMs = maxAttempts > 1 ? trustedTtlMs(run.lock.ttlMs, core.clockBounds) : 0;
 
-  // Ending the retries can't be undone, so it must not depend on a wall clock that has jumped since the claim.
+  // Ending the retries can't be undone, so it must not depend on a wall clock that has jumped since the
+  // claim.
   const [startedAt, startedMs] = [core.system.now(), core.clockWatch.timeOfDayMs()];
   const nowMs = (): number => startedMs + elapsedMs(startedAt, core.system.now());
   let hasAnnouncedRetry = false;
@@ -117,8 +121,9 @@ export async function attemptManually<T>(attempts: Attempts<T>, tracker: RunTrac
 }
 
 /**
- * Calls the job once, records a failure or a handover, and resolves when the job returns. The attempt only succeeds if the job returns
- * before its signal has aborted. A billing job that leaves its loop after 7 of 40 customers also returns normally.
+ * Calls the job once, records a failure or a handover, and resolves when the job returns. The attempt only
+ * succeeds if the job returns before its signal has aborted. A billing job that leaves its loop after 7 of 40
+ * customers also returns normally.
  */
 async function attemptOnce<T>(
   { job, timeoutMs, callerSignal }: Attempts<T>,
@@ -136,7 +141,8 @@ async function attemptOnce<T>(
     warn(error, willRetry);
     tracker.noteFailure(error, { willRetry, isAborted: isAborted() });
   };
-  // The timeout is recorded at once. A job that hangs and ignores its signal would otherwise show as running forever.
+  // The timeout is recorded at once. A job that hangs and ignores its signal would otherwise show as running
+  // forever.
   let hasTimedOut = false;
   const onTimeout = (error: TimeoutError): void => {
     hasTimedOut = true;
@@ -151,7 +157,8 @@ async function attemptOnce<T>(
     stop = new ShutdownError(lease.key);
     scope.abortOnceRead(stop);
   };
-  // A job that never looks at its signal can't have stopped for it. If it finishes within the drain, it needn't be repeated.
+  // A job that never looks at its signal can't have stopped for it. If it finishes within the drain, it
+  // needn't be repeated.
   const mayHaveStopped = (): boolean => stop !== undefined && scope.isSignalRead;
   if (shutdown.interrupted()) askToStop();
   const stopListening = shutdown.listen(askToStop);
@@ -188,7 +195,8 @@ async function attemptOnce<T>(
       return { kind: "handed-over", error: new ShutdownError(lease.key, ownError) };
     }
 
-    // Suppose a leader steps down during a run. The next leader's call would skip a run whose retry isn't due yet.
+    // Suppose a leader steps down during a run. The next leader's call would skip a run whose retry isn't due
+    // yet.
     const delayMs = isAborted() && isRetried && !hasTimedOut ? 0 : retryInMs();
     if (!hasTimedOut) report(error, delayMs);
     await tracker.recordFailure(delayMs);
@@ -217,7 +225,10 @@ export async function awaitRetry(
   return retry;
 }
 
-/** `jobFailed` has announced a retry, so a host that gives it up must say so, unless it knows that another has taken over. */
+/**
+ * `jobFailed` has announced a retry, so a host that gives it up must say so, unless it knows that another has
+ * taken over.
+ */
 export function warnIfNotRetried(run: Run, failed: RunTracker, reason: string): void {
   const { core, name, hooks } = run;
   const { scheduledMs } = failed.inputs;

@@ -1,4 +1,7 @@
-/** Stores the schedule of a job that an external scheduler such as cron starts, so that a missing run is noticed. */
+/**
+ * Stores the schedule of a job that an external scheduler such as cron starts, so that a missing run is
+ * noticed.
+ */
 import type { LockerCore } from "../../core/locker/core.js";
 import type { JobRecord } from "../rules/job-record.js";
 import { ownLabelOf } from "../../core/protocol/owner.js";

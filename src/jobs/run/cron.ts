@@ -19,10 +19,15 @@ interface Interval {
 }
 
 const TIMES_TO_COMPARE = 10;
-/** Twelve steps of 31 days and 2 hours visit every weekday, every month or nearly so, and every part of the day. */
+/**
+ * Twelve steps of 31 days and 2 hours visit every weekday, every month or nearly so, and every part of the
+ * day.
+ */
 const SAMPLE_STEP_MS = (31 * 24 + 2) * 3_600_000;
 const SAMPLES = 12;
-/** A parsed expression takes about 80 kB, because croner has a flag for each of 10,000 years. So few are kept. */
+/**
+ * A parsed expression takes about 80 kB, because croner has a flag for each of 10,000 years. So few are kept.
+ */
 const MAX_PARSED = 16;
 
 /** Even a repeated `import()` takes real time, which a `runOnce` in virtual time doesn't have. */
@@ -89,9 +94,10 @@ export class CronSchedule implements CronText {
   }
 
   /**
-   * True if `other` appears to yield the same times, however it is spelled. This compares the next few times, and samples
-   * over a year, since two schedules may differ only on weekends or during daylight saving time. A difference that it
-   * misses only delays the update of the stored schedule; each host runs the job by its own expression.
+   * True if `other` appears to yield the same times, however it is spelled. This compares the next few times,
+   * and samples over a year, since two schedules may differ only on weekends or during daylight saving time.
+   * A difference that it misses only delays the update of the stored schedule; each host runs the job by its
+   * own expression.
    */
   isEquivalent(other: CronText, nowMs: number): boolean {
     if (other.cron === this.cron && other.timeZone === this.timeZone) return true;
@@ -132,7 +138,8 @@ export class CronSchedule implements CronText {
     const cached = parsed.get(id);
     if (cached !== undefined) return cached;
 
-    // Without this rule, "0 2,14 * * *" runs twice when daylight saving time ends, and not at 2:00 when it begins.
+    // Without this rule, "0 2,14 * * *" runs twice when daylight saving time ends, and not at 2:00 when it
+    // begins.
     const options = { timezone: this.timeZone, fixedTimeRule: "no-wildcard" } as const;
     const cron = new this.#Cron(withExplicitRanges(this.cron), options);
     if (parsed.size >= MAX_PARSED) parsed.clear();
@@ -141,7 +148,9 @@ export class CronSchedule implements CronText {
   }
 }
 
-/** Finds the expressions of Amazon EventBridge, Quartz and Linux that would silently mean something else here. */
+/**
+ * Finds the expressions of Amazon EventBridge, Quartz and Linux that would silently mean something else here.
+ */
 function dialectProblemOf(cron: string): string | undefined {
   if (/^(cron|rate|at)\(/i.test(cron)) return "this is EventBridge syntax; write only the five fields";
 
@@ -168,9 +177,9 @@ function eventBridgeOrQuartzProblemOf(fields: readonly string[]): string | undef
 }
 
 /**
- * If both day fields are restricted, a date needs to match only one of them. Linux (Vixie cron and cronie) makes an
- * exception if either field starts with "*": then a date must match both. Croner doesn't, so a job that a crontab runs
- * on Saturdays with an odd date would run on every odd date and on every Saturday.
+ * If both day fields are restricted, a date needs to match only one of them. Linux (Vixie cron and cronie)
+ * makes an exception if either field starts with "*": then a date must match both. Croner doesn't, so a job
+ * that a crontab runs on Saturdays with an odd date would run on every odd date and on every Saturday.
  */
 function crontabProblemOf(fields: readonly string[]): string | undefined {
   const [day = "*", , weekday = "*"] = fields.slice(fields.length === 5 ? 2 : 3);
@@ -201,7 +210,9 @@ function withExplicitRanges(cron: string): string {
     .join(" ");
 }
 
-/** Croner treats an empty zone as the host's own, and two hosts in different zones would run the job twice. */
+/**
+ * Croner treats an empty zone as the host's own, and two hosts in different zones would run the job twice.
+ */
 function checkTimeZone(timeZone: string): void {
   // A formatter takes tens of kilobytes outside of the heap, which the garbage collector is slow to free.
   if (validTimeZones.has(timeZone)) return;
@@ -216,8 +227,8 @@ function checkTimeZone(timeZone: string): void {
 async function loadCroner(): Promise<CronClass> {
   const { Cron } = await import("croner");
 
-  // An override, or a bundle that leaves croner external, can give us the application's copy. An older one would
-  // ignore this option, and repeat runs when daylight saving time ends.
+  // An override, or a bundle that leaves croner external, can give us the application's copy. An older one
+  // would ignore this option, and repeat runs when daylight saving time ends.
   if (!("fixedTimeRule" in new Cron("* * * * *").options)) {
     const versions = { found: "an older version", needed: "11.0.1" };
     throw new MissingPackageError(["croner"], "cron expressions need", { versions });

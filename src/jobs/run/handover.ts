@@ -1,9 +1,10 @@
 /**
  * Tells the jobs of one locker when a shutdown needs them to hand their runs over.
  *
- * A job that only heard of the shutdown at the end of the drain would be cut off in the middle of a step, and would leave its
- * lock to expire. One that heard of it at the start would be stopped although it might have finished. So the first half of the
- * drain is for finishing the run, and the second half is for finishing the current step.
+ * A job that only heard of the shutdown at the end of the drain would be cut off in the middle of a step, and
+ * would leave its lock to expire. One that heard of it at the start would be stopped although it might have
+ * finished. So the first half of the drain is for finishing the run, and the second half is for finishing the
+ * current step.
  */
 import type { LockerCore } from "../../core/locker/core.js";
 import { createInterruption, sleep, type Interruption } from "../../core/locker/time/interruption.js";

@@ -1,8 +1,8 @@
 /**
  * Refuses a `runOnce` inside another job's run.
  *
- * Suppose a billing job called `runOnce` for each customer, and one of those calls failed. In the job's retry, that call would
- * resolve to "already-ran", so the job would succeed with the customer unbilled.
+ * Suppose a billing job called `runOnce` for each customer, and one of those calls failed. In the job's
+ * retry, that call would resolve to "already-ran", so the job would succeed with the customer unbilled.
  */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { NestedRunError } from "../../core/errors/errors.js";
@@ -10,7 +10,10 @@ import { NestedRunError } from "../../core/errors/errors.js";
 const currentCall = new AsyncLocalStorage<{ readonly name: string; isRunning: boolean }>();
 let runningCalls = 0;
 
-/** Throws `NESTED_RUN`. A timer or a connection that a job has created keeps its context, so only a running job counts. */
+/**
+ * Throws `NESTED_RUN`. A timer or a connection that a job has created keeps its context, so only a running
+ * job counts.
+ */
 export function rejectNestedRun(name: string): void {
   const outer = currentCall.getStore();
   if (outer?.isRunning === true) throw new NestedRunError(name, outer.name);

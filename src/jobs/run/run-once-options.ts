@@ -12,34 +12,36 @@ import { parseCron, type CronSchedule } from "./cron.js";
 import { resolveRunOptions, type RunOptions, type RunPolicy } from "./run-options.js";
 
 /**
- * Options for `runOnce`. Set one of `cron`, `scheduledAt` and `everyMs`. The options for `acquire` also apply, except
- * `keepAlive`. A retry waits for unavailable backends as long as the remaining retries would have taken, and at least for
- * `waitMs` and for a minute plus one quarantine (92 seconds by default).
+ * Options for `runOnce`. Set one of `cron`, `scheduledAt` and `everyMs`. The options for `acquire` also
+ * apply, except `keepAlive`. A retry waits for unavailable backends as long as the remaining retries would
+ * have taken, and at least for `waitMs` and for a minute plus one quarantine (92 seconds by default).
  */
 export interface RunOnceOptions extends RunOptions, Omit<AcquireOptions, "keepAlive"> {
   /**
-   * The job's schedule, such as "0 3 * * *". The call stands for the latest scheduled time, however late it comes, up to 40
-   * days. The schedule is stored, so that `quorum-lock jobs` reports a run that is overdue.
+   * The job's schedule, such as "0 3 * * *". The call stands for the latest scheduled time, however late it
+   * comes, up to 40 days. The schedule is stored, so that `quorum-lock jobs` reports a run that is overdue.
    */
   readonly cron?: string | undefined;
   /** The IANA time zone of `cron`, such as "Europe/Berlin". Default "UTC". */
   readonly timeZone?: string | undefined;
   /**
-   * The scheduled time of this run. It must be a whole second, the same on every host, and at most 40 days in the past.
-   * The run is skipped if a run for this time or a later one has already started.
+   * The scheduled time of this run. It must be a whole second, the same on every host, and at most 40 days in
+   * the past. The run is skipped if a run for this time or a later one has already started.
    */
   readonly scheduledAt?: Date | undefined;
   /**
-   * The period of the job in milliseconds, at most 40 days. The run is skipped if the previous run started less than one
-   * period ago. To allow for a timer that fires early, the period ends 10% sooner, but at most 30 minutes. If daylight saving
-   * time began in this host's time zone during the last period, it is an hour shorter, unless it is under two hours.
+   * The period of the job in milliseconds, at most 40 days. The run is skipped if the previous run started
+   * less than one period ago. To allow for a timer that fires early, the period ends 10% sooner, but at most
+   * 30 minutes. If daylight saving time began in this host's time zone during the last period, it is an hour
+   * shorter, unless it is under two hours.
    *
    * Prefer `cron` if your trigger can be late: after a late run, the next punctual one would be skipped.
    */
   readonly everyMs?: number | undefined;
   /**
-   * Cancels the wait with `ABORTED`. Once the job has started, it aborts the job's own signal too. The attempt is then recorded
-   * as interrupted, and if the job returns, the call rejects with this signal's reason. To limit only the wait, use `waitMs`.
+   * Cancels the wait with `ABORTED`. Once the job has started, it aborts the job's own signal too. The
+   * attempt is then recorded as interrupted, and if the job returns, the call rejects with this signal's
+   * reason. To limit only the wait, use `waitMs`.
    */
   readonly signal?: AbortSignal | undefined;
 }
@@ -85,7 +87,10 @@ export function resolveRun(core: LockerCore, options: RunOnceOptions): ResolvedR
   };
 }
 
-/** Replaces `cron` and `timeZone` with the current scheduled time. Rejects with `INVALID_OPTION` or `MISSING_PACKAGE`. @internal */
+/**
+ * Replaces `cron` and `timeZone` with the current scheduled time. Rejects with `INVALID_OPTION` or
+ * `MISSING_PACKAGE`. @internal
+ */
 export async function resolveCron(
   { clockWatch, resolved, system }: LockerCore,
   { cron, timeZone = "UTC", ...options }: RunOnceOptions & { readonly cron: string },
@@ -93,7 +98,8 @@ export async function resolveCron(
   if (options.scheduledAt !== undefined || options.everyMs !== undefined)
     throw new InvalidOptionError("cron", "omitted if scheduledAt or everyMs is set", cron);
 
-  // A scheduler on this host follows its clock even if that is ahead. One elsewhere is on time even if it is behind.
+  // A scheduler on this host follows its clock even if that is ahead. One elsewhere is on time even if it is
+  // behind.
   const nowMs = Math.max(calendarOf(system).wallMs(), clockWatch.timeOfDayMs());
   const times = await parseCron({ cron, timeZone });
   const scheduledMs = times.triggeredAt(nowMs, resolved.deployment.clockSkewMs);
@@ -113,7 +119,8 @@ function identityOf(
 ): RunIdentity {
   const nowMs = clockWatch.timeOfDayMs();
   if (scheduledAt !== undefined && everyMs === undefined) {
-    // The caller's scheduler follows this host's own clock. If that is ahead, the run waits for the backends' time.
+    // The caller's scheduler follows this host's own clock. If that is ahead, the run waits for the backends'
+    // time.
     const latestMs = Math.max(nowMs, calendarOf(system).wallMs());
     const { clockSkewMs } = resolved.deployment;
     return { kind: "scheduled", atMs: checkScheduledAt(scheduledAt, { nowMs, latestMs, clockSkewMs }) };

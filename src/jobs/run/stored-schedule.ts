@@ -1,4 +1,7 @@
-/** Keeps the schedule in a job record current, so that `jobs` and the alerts know when the next run is expected. */
+/**
+ * Keeps the schedule in a job record current, so that `jobs` and the alerts know when the next run is
+ * expected.
+ */
 import { formatValue } from "../../core/errors/errors.js";
 import { mergeJobs, nextRevision, type JobRecord, type StoredSchedule } from "../rules/job-record.js";
 import { storedLabel } from "../rules/job-limits.js";

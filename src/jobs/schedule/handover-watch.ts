@@ -1,8 +1,10 @@
 /**
- * Watches a run with retries that is in progress on another host, so that this host can resume it as soon as it is handed over.
+ * Watches a run with retries that is in progress on another host, so that this host can resume it as soon as
+ * it is handed over.
  *
- * The tries to start a blocked run back off to 30 seconds, and end altogether during the run's last attempt. They are too costly
- * to repeat every second, because each competes for the lock. This watch only reads the job's record.
+ * The tries to start a blocked run back off to 30 seconds, and end altogether during the run's last attempt.
+ * They are too costly to repeat every second, because each competes for the lock. This watch only reads the
+ * job's record.
  */
 import { createInterruption, sleep, type Interruption } from "../../core/locker/time/interruption.js";
 import { readJob } from "../records/job-store.js";
@@ -39,14 +41,18 @@ export class HandoverWatch {
     return this.#next;
   }
 
-  /** Call this whenever the view may have changed. Resolves when there is nothing left to watch. Rejects with `CLOSED`. */
+  /**
+   * Call this whenever the view may have changed. Resolves when there is nothing left to watch. Rejects with
+   * `CLOSED`.
+   */
   async watch(): Promise<void> {
     if (this.#isWatching) return;
     this.#isWatching = true;
     try {
       while (this.#isRunningElsewhere() || this.#isHandedOver()) {
         if ((await this.#readSoon()) === "stopped") return;
-        // After a failure too. This host must be awake for the retry, or it would miss the handover of that attempt.
+        // After a failure too. This host must be awake for the retry, or it would miss the handover of that
+        // attempt.
         if (!this.#isRunningElsewhere()) this.#announce();
       }
     } finally {

@@ -1,6 +1,7 @@
 /**
- * The one timer with which a locker contacts its backends between scheduled runs. It ticks at least every 30 seconds.
- * By default every tick is a poll. With a `pollIntervalMs` above that, the ticks in between let the backends sleep.
+ * The one timer with which a locker contacts its backends between scheduled runs. It ticks at least every 30
+ * seconds. By default every tick is a poll. With a `pollIntervalMs` above that, the ticks in between let the
+ * backends sleep.
  */
 import { checkInteger } from "../../core/errors/validate.js";
 import type { LockerCore } from "../../core/locker/core.js";

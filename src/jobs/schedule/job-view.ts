@@ -1,6 +1,6 @@
 /**
- * What one host knows about the record of a job that it schedules. It feeds the metrics, and it restores the record
- * after the servers have lost it.
+ * What one host knows about the record of a job that it schedules. It feeds the metrics, and it restores the
+ * record after the servers have lost it.
  */
 import { jobReport, type JobObservation, type JobReport } from "../records/job-report.js";
 import { latestStarted, mergeJobs, NO_JOB, withSkip, type JobRecord } from "../rules/job-record.js";
@@ -44,7 +44,10 @@ export class JobView {
     return this.#observed.record;
   }
 
-  /** When this host began to schedule the job. Computed each time, because the clock may have been wrong back then. */
+  /**
+   * When this host began to schedule the job. Computed each time, because the clock may have been wrong back
+   * then.
+   */
   get startedMs(): number {
     return Math.round(this.#nowMs() - elapsedMs(this.#startedAt, this.#core.system.now()));
   }
@@ -67,8 +70,8 @@ export class JobView {
   }
 
   /**
-   * Reads the record, stores this host's schedule if that is needed, and repairs stale copies. `query` is the run that
-   * is due, if any. The caller has a slot in the job queue.
+   * Reads the record, stores this host's schedule if that is needed, and repairs stale copies. `query` is the
+   * run that is due, if any. The caller has a slot in the job queue.
    */
   async sync(query?: RunQuery): Promise<JobSnapshot> {
     const snapshot = await readJob(this.#core, this.#name, {
@@ -120,7 +123,10 @@ export class JobView {
     this.learn(withSkip(this.record, skip, this.#nowMs()));
   }
 
-  /** The host that started last has the newest code, so it stores its schedule. The others warn, and defer to it. */
+  /**
+   * The host that started last has the newest code, so it stores its schedule. The others warn, and defer to
+   * it.
+   */
   #withOwnSchedule(record: JobRecord, dueMs: number | undefined): JobRecord {
     const nowMs = this.#nowMs();
     const stored = record.schedule;

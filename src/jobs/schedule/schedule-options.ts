@@ -15,18 +15,18 @@ import { resolveRunOptions, type RunOptions, type RunPolicy, type ScheduledRun }
 /** Options for `Jobs.schedule`. */
 export interface ScheduleOptions extends RunOptions, Pick<AcquireOptions, "ttlMs" | "label"> {
   /**
-   * A cron expression such as "0 3 * * *". With six fields, the first specifies the seconds. EventBridge and Quartz
-   * expressions that would mean something else here are rejected.
+   * A cron expression such as "0 3 * * *". With six fields, the first specifies the seconds. EventBridge and
+   * Quartz expressions that would mean something else here are rejected.
    */
   readonly cron: string;
   /**
-   * An IANA time zone such as "Europe/Berlin". Default: "UTC", regardless of the host's time zone. To get the day or
-   * month of a run, format its `scheduledAt` in this zone. In UTC, it may fall on another day.
+   * An IANA time zone such as "Europe/Berlin". Default: "UTC", regardless of the host's time zone. To get the
+   * day or month of a run, format its `scheduledAt` in this zone. In UTC, it may fall on another day.
    */
   readonly timeZone?: string | undefined;
   /**
-   * How long after its scheduled time a run may still start, in milliseconds, provided that the next run is not yet
-   * due. Default: one hour. From 10 seconds to 40 days.
+   * How long after its scheduled time a run may still start, in milliseconds, provided that the next run is
+   * not yet due. Default: one hour. From 10 seconds to 40 days.
    */
   readonly catchUpMs?: number | undefined;
 }
@@ -39,14 +39,14 @@ export interface ScheduledJob {
   /** The next scheduled time. Undefined if there is none, and after `stop`. */
   readonly nextRunAt: Date | undefined;
   /**
-   * Runs the job immediately in this process, under its lock and without retries. With
-   * `scheduledAt`, it repeats that run, even if the run has succeeded. The history lists it as a manual run, which does
-   * not replace a future one. Rejects with the job's error, or as `withLock` does.
+   * Runs the job immediately in this process, under its lock and without retries. With `scheduledAt`, it
+   * repeats that run, even if the run has succeeded. The history lists it as a manual run, which does not
+   * replace a future one. Rejects with the job's error, or as `withLock` does.
    */
   trigger(scheduledAt?: Date): Promise<void>;
   /**
-   * Stops this process from starting further runs or retries. Resolves once this process's current run, if any, has
-   * ended and released its lock. If called from within that run, it resolves immediately.
+   * Stops this process from starting further runs or retries. Resolves once this process's current run, if
+   * any, has ended and released its lock. If called from within that run, it resolves immediately.
    */
   stop(): Promise<void>;
 }

@@ -1,9 +1,10 @@
 /**
  * Probes the servers on behalf of all scheduled jobs of a locker.
  *
- * Data loss is recorded at the first request after it. If a server restarted yesterday and nobody has talked to it since,
- * the first request at 03:00 would record the loss at 03:00, and the 03:00 run would be skipped as unknown. So the servers
- * are probed before each scheduled time: once early enough for a quarantine to end, and once at the last moment.
+ * Data loss is recorded at the first request after it. If a server restarted yesterday and nobody has talked
+ * to it since, the first request at 03:00 would record the loss at 03:00, and the 03:00 run would be skipped
+ * as unknown. So the servers are probed before each scheduled time: once early enough for a quarantine to
+ * end, and once at the last moment.
  */
 import { awaitConnections } from "../../core/locker/query/await-connections.js";
 import { probe } from "../../core/locker/query/query.js";
@@ -20,7 +21,10 @@ const SHARED_MS = 500;
 export class ServerProbe {
   /** Settles when the first probe is over. Never rejects. */
   readonly first: Promise<void>;
-  /** Resolves when the servers have replied to the first probe or failed, or have delayed a start for long enough. */
+  /**
+   * Resolves when the servers have replied to the first probe or failed, or have delayed a start for long
+   * enough.
+   */
   readonly firstReplies: Promise<unknown>;
   readonly #core: LockerCore;
   readonly #onChange: () => void;
@@ -42,7 +46,10 @@ export class ServerProbe {
     this.first = this.#actOn(replies);
   }
 
-  /** Probes if a run that is due in `dueInMs` needs it. Returns the time until the next probe, or until the run. */
+  /**
+   * Probes if a run that is due in `dueInMs` needs it. Returns the time until the next probe, or until the
+   * run.
+   */
   prepareFor(dueInMs: number): number {
     const leadMs = this.#leadsMs.findLast((ms) => dueInMs <= ms);
     if (leadMs !== undefined) this.probeIfOlderThan(leadMs - dueInMs + SHARED_MS);

@@ -22,7 +22,10 @@ export async function readCommonOptions(
   return readConfig(sources, minTtlMs);
 }
 
-/** There is no default backend. With a local one, a host that lacks its configuration would run its job beside all others. */
+/**
+ * There is no default backend. With a local one, a host that lacks its configuration would run its job beside
+ * all others.
+ */
 export function requireBackends({ backends }: Config): void {
   if (backends.length > 0) return;
   const line =

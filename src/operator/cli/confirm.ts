@@ -6,7 +6,9 @@ import { canAsk, writeStderr } from "./output/terminal.js";
 
 const ANSWER_WITHIN_MS = 300_000;
 
-/** Asks for confirmation, unless `--yes` was given. Throws a {@link CommandLineError} if the user declines. */
+/**
+ * Asks for confirmation, unless `--yes` was given. Throws a {@link CommandLineError} if the user declines.
+ */
 export async function confirm(command: string, args: Arguments, question: string): Promise<void> {
   if (args.has("yes")) return;
   if (!canAsk()) {

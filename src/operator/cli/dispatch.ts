@@ -84,7 +84,9 @@ function rejectAccidentalHelp({ command }: { readonly command: Command }): void 
   if (first !== undefined && first !== "-h" && first !== "--help") command.error(`unknown option '${first}'`);
 }
 
-/** Yarn 1 turns `yarn quorum-lock run --key k -- ls` into `run ls`, so we would ask for a key that was given. */
+/**
+ * Yarn 1 turns `yarn quorum-lock run --key k -- ls` into `run ls`, so we would ask for a key that was given.
+ */
 function rejectMangledByYarn([name, first]: readonly string[]): void {
   const isYarn1 = process.env["npm_config_user_agent"]?.startsWith("yarn/1.") === true;
   if (!isYarn1 || name !== "run" || first === undefined || isOption(first)) return;

@@ -4,8 +4,8 @@ import { formatValue } from "../../core/errors/errors.js";
 import { CommandLineError, EXIT, type ExitCode } from "./exit-codes.js";
 
 /**
- * Throws a {@link CommandLineError} if the command cannot be executed. Called first, so that no lock is taken for
- * it.
+ * Throws a {@link CommandLineError} if the command cannot be executed. Called first, so that no lock is taken
+ * for it.
  */
 export function checkCommand(name: string, path: string = process.env["PATH"] ?? "/usr/bin:/bin"): void {
   const byPath = !name.includes("/");

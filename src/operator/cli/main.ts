@@ -14,11 +14,12 @@ function fail(error: unknown): never {
 
 process.on("uncaughtException", fail);
 process.on("unhandledRejection", fail);
-// Node's default listener adds the process id and a hint about Node flags. Deprecation warnings are meant for the
-// authors of client libraries, so they are dropped.
+// Node's default listener adds the process id and a hint about Node flags. Deprecation warnings are meant for
+// the authors of client libraries, so they are dropped.
 process.removeAllListeners("warning").on("warning", ({ name, message }) => {
   if (name !== "DeprecationWarning") printError(message);
 });
-// Whatever a command waits for, the process must not run out of work and exit with 0 before the command has ended.
+// Whatever a command waits for, the process must not run out of work and exit with 0 before the command has
+// ended.
 processRefs.ref();
 dispatch(process.argv.slice(2)).then((code) => process.exit(code), fail);

@@ -12,12 +12,17 @@ import { printError } from "./output/terminal.js";
 import { explainedByOutage, mentionsOutage, warnOfOutage } from "./quorum-warning.js";
 import type { Warning } from "../../core/locker/report/warning.js";
 
-/** Every command prints these warnings. A long wait only has a `backend` if that backend is slow to connect. */
+/**
+ * Every command prints these warnings. A long wait only has a `backend` if that backend is slow to connect.
+ */
 export function isAlwaysPrinted({ code, backend }: Warning): boolean {
   return code === "BACKUP_AT_RISK" || (code === "LONG_WAIT" && backend !== undefined);
 }
 
-/** Creates a locker over the configured backends, and closes both after `use`. Rejects with a `CommandLineError` or an `InvalidConfigError`. */
+/**
+ * Creates a locker over the configured backends, and closes both after `use`. Rejects with a
+ * `CommandLineError` or an `InvalidConfigError`.
+ */
 export async function withLocker<T>(
   config: Config,
   use: (locker: Locker, options: ResolvedOptions) => Promise<T>,
@@ -54,8 +59,8 @@ export async function withLocker<T>(
 }
 
 /**
- * As `withLocker`, and warns about backends that are down even if the command succeeds. `run` doesn't use it, because
- * cron would mail that warning from every host that skips a job.
+ * As `withLocker`, and warns about backends that are down even if the command succeeds. `run` doesn't use it,
+ * because cron would mail that warning from every host that skips a job.
  */
 export function withOperatorLocker<T>(
   config: Config,

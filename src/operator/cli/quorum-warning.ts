@@ -1,4 +1,7 @@
-/** Tells the operator which backends are down, and whether the others still form a quorum. It sends no requests. */
+/**
+ * Tells the operator which backends are down, and whether the others still form a quorum. It sends no
+ * requests.
+ */
 import type { Locker } from "../../core/api/locker.js";
 import { BackendError, NoQuorumError, QuarantinedError } from "../../core/errors/errors.js";
 import { isDown, outageOf } from "../diagnosis/outage.js";
@@ -13,8 +16,8 @@ export function warnOfOutage(locker: Locker): void {
 }
 
 /**
- * Returns the error that a failed command should exit with. Without a quorum, the fault of whichever backend failed
- * first would read like the harmless loss of one server.
+ * Returns the error that a failed command should exit with. Without a quorum, the fault of whichever backend
+ * failed first would read like the harmless loss of one server.
  */
 export function explainedByOutage(locker: Locker, error: unknown): unknown {
   const isCovered = error instanceof BackendError && isDown(locker, error.backend);

@@ -12,8 +12,8 @@ export const GROUP_SIGNALS: readonly NodeJS.Signals[] = [
   "SIGWINCH",
 ];
 /**
- * Forwarded to the command only, as tini does, because they would kill child processes that don't handle them. After
- * SIGTERM, a command may want to wait for its children.
+ * Forwarded to the command only, as tini does, because they would kill child processes that don't handle
+ * them. After SIGTERM, a command may want to wait for its children.
  */
 export const LEADER_SIGNALS: readonly NodeJS.Signals[] = ["SIGTERM", "SIGUSR1", "SIGUSR2"];
 /** Ctrl-Z. It is ignored, because a stopped holder cannot renew its lock. */

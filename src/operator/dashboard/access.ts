@@ -9,7 +9,10 @@ import { STYLE } from "./style.js";
 
 const AUTHORIZE_TIMEOUT_MS = 5_000;
 
-/** Sent with every response. Even if markup were injected, it could neither run a script nor load anything. @internal */
+/**
+ * Sent with every response. Even if markup were injected, it could neither run a script nor load anything.
+ * @internal
+ */
 export const SECURITY_HEADERS: Readonly<Record<string, string>> = {
   "content-security-policy": [
     "default-src 'none'",
@@ -55,9 +58,9 @@ export async function checkAuthorized(
 }
 
 /**
- * Throws a `RequestError` if another web page may have sent the request. Like Go's `http.CrossOriginProtection`, this
- * relies on headers that a page can't forge, so the instances of an application need no shared secret.
- * @internal
+ * Throws a `RequestError` if another web page may have sent the request. Like Go's
+ * `http.CrossOriginProtection`, this relies on headers that a page can't forge, so the instances of an
+ * application need no shared secret. @internal
  */
 export function checkSender(request: IncomingMessage): void {
   const { method, headers } = request;
@@ -68,8 +71,8 @@ export function checkSender(request: IncomingMessage): void {
 }
 
 function isFromOtherPage({ headers, socket }: IncomingMessage): boolean {
-  // The browser's own verdict holds even if a proxy has rewritten Host. "same-site" is not enough: that may be a
-  // sibling subdomain, whose requests carry even SameSite=Strict cookies.
+  // The browser's own verdict holds even if a proxy has rewritten Host. "same-site" is not enough: that may
+  // be a sibling subdomain, whose requests carry even SameSite=Strict cookies.
   const { "sec-fetch-site": site = "none", origin } = headers;
   if (site !== "none") return site !== "same-origin";
   if (origin === undefined) return false;

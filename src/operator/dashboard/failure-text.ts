@@ -8,7 +8,8 @@ export function failureText(locker: Locker, error: unknown): string {
   if (!(error instanceof QuorumLockError)) return `internal error; please report this text: ${String(error)}`;
   if (!(error instanceof BackendError)) return error.message;
 
-  // Without a quorum, the fault of whichever backend failed first would read like the harmless loss of one server.
+  // Without a quorum, the fault of whichever backend failed first would read like the harmless loss of one
+  // server.
   const text = withRemedy(error.message, [error]);
   const outage = outageOf(locker, isDown(locker, error.backend) ? undefined : text);
   return outage === undefined || outage.hasQuorum ? text : outage.text;

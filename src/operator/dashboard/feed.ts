@@ -1,6 +1,6 @@
 /**
- * The latest result of a read from the backends. It is refreshed only while a page asks for it, and all pages share one
- * read at a time, so an idle dashboard sends no requests and ten open tabs cost as much as one.
+ * The latest result of a read from the backends. It is refreshed only while a page asks for it, and all pages
+ * share one read at a time, so an idle dashboard sends no requests and ten open tabs cost as much as one.
  */
 import { processSystem } from "../../core/locker/time/system.js";
 import { orTimeout } from "../../core/locker/time/interruption.js";
@@ -17,7 +17,9 @@ export interface Reading<T> {
 }
 
 const MIN_REST_MS = 1_000;
-/** After a slow read, the feed rests this many times as long, which bounds the load of listing 10,000 locks. */
+/**
+ * After a slow read, the feed rests this many times as long, which bounds the load of listing 10,000 locks.
+ */
 const REST_FACTOR = 2;
 const MAX_REST_MS = 10_000;
 /** A page waits this long for a read, counted from its start. After that, it shows the previous value. */

@@ -1,4 +1,6 @@
-/** HTML templates that escape every interpolated string, so that untrusted text can't be mistaken for markup. */
+/**
+ * HTML templates that escape every interpolated string, so that untrusted text can't be mistaken for markup.
+ */
 
 /** Markup that is safe to send. Only `html` and constants create it. */
 export class Html {

@@ -4,7 +4,10 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 /** A request of `node:http` or Express, or one of Fastify, which wraps it. */
 export type DashboardRequest = IncomingMessage | { readonly raw: IncomingMessage };
 
-/** Responds to every request that it gets, whatever its path. Resolves once it has responded, and never rejects. */
+/**
+ * Responds to every request that it gets, whatever its path. Resolves once it has responded, and never
+ * rejects.
+ */
 export type DashboardHandler<Request = IncomingMessage> = (
   request: Request,
   response: ServerResponse | { readonly raw: ServerResponse },

@@ -58,7 +58,9 @@ const SHOW_AGE_AFTER_MS = 5_000;
 const STYLE_ELEMENT = new Html(`<style>${STYLE}</style>`);
 const SCRIPT_ELEMENT = new Html(`<script type="module">${SCRIPT}</script>`);
 
-/** A URL that is only a query keeps the browser's path, whatever it is, and whether or not it ends in a slash. */
+/**
+ * A URL that is only a query keeps the browser's path, whatever it is, and whether or not it ends in a slash.
+ */
 function urlOf(token: string | undefined, parameters: Readonly<Record<string, string>> = {}): string {
   return `?${new URLSearchParams({ ...parameters, ...(token !== undefined && { token }) }).toString()}`;
 }
@@ -340,7 +342,9 @@ interface PagedTable<Item> {
   readonly row: (item: Item) => Html;
 }
 
-/** One page of the items that match the filter. The size of the HTML doesn't grow with the number of items. */
+/**
+ * One page of the items that match the filter. The size of the HTML doesn't grow with the number of items.
+ */
 function pagedTable<Item>(
   { token, query }: PageContext,
   { what, titles, items, searchedIn, row }: PagedTable<Item>,

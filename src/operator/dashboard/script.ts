@@ -1,6 +1,7 @@
 /**
- * The page's only script. It fetches the page again every few seconds, and patches what has changed, which keeps the
- * focus, the selection and half-typed input. The page works without it, but then has to be reloaded.
+ * The page's only script. It fetches the page again every few seconds, and patches what has changed, which
+ * keeps the focus, the selection and half-typed input. The page works without it, but then has to be
+ * reloaded.
  */
 export const SCRIPT: string = `
 const REFRESH_MS = 2000;

@@ -155,7 +155,10 @@ function overviewOf(
   return { examined, deployment, membership, states, ...counts, startup, clocks, hostOffsetMs };
 }
 
-/** For a backend that responds, but has no vote. A server that no client has used yet must still serve its quarantine. */
+/**
+ * For a backend that responds, but has no vote. A server that no client has used yet must still serve its
+ * quarantine.
+ */
 function isReadySpare(each: BackendHealth, { restartGuard }: Deployment): boolean {
   const isTwin = each.isMember && each.isCurrent;
   return (!each.isMember || isTwin) && (isNotAMember(each) || restartGuard === "off");
@@ -347,7 +350,10 @@ function nonMemberFinding(
   );
 }
 
-/** An empty backend that takes the place of a missing member is often that member's server, with another namespace. */
+/**
+ * An empty backend that takes the place of a missing member is often that member's server, with another
+ * namespace.
+ */
 function namespaceFindings(each: BackendHealth, { examined, size }: Overview): readonly CheckFinding[] {
   const lacksMembers = examined.filter(({ isMember }) => isMember).length < size;
   const hasReplied = each.status.kind === "reply" || isNotAMember(each);
@@ -438,7 +444,8 @@ function hostClockFinding(
 ): CheckFinding {
   const direction = offsetMs > 0 ? "behind" : "ahead of";
   const text = `this host's clock is at least ${formatMs(Math.abs(offsetMs))} ${direction} most backends; ${allowed(deployment)}`;
-  // Servers that have started together, before NTP had set their clocks, agree with each other and are all wrong.
+  // Servers that have started together, before NTP had set their clocks, agree with each other and are all
+  // wrong.
   const stuck = clocks.filter(({ isReadAtStart }) => isReadAtStart).map(({ backend }) => backend);
   const otherwise =
     stuck.length === 0
@@ -469,8 +476,9 @@ function sameServerFindings({ backend, sameServerAs, state }: BackendReport): re
 }
 
 /**
- * One durable backend is a setup that we recommend: it may be a cluster with its own failover, and otherwise its locks
- * survive a restart. One volatile backend pauses locking after every restart, and two are less available than one.
+ * One durable backend is a setup that we recommend: it may be a cluster with its own failover, and otherwise
+ * its locks survive a restart. One volatile backend pauses locking after every restart, and two are less
+ * available than one.
  */
 function redundancyFindings({ size, examined, deployment }: Overview): readonly CheckFinding[] {
   if (size === 2) {
@@ -588,7 +596,10 @@ function storedBy(each: BackendHealth): StoredMembership | undefined {
   return parseMembership(identityOf(each)?.membership);
 }
 
-/** The membership that the locker has chosen, as any client would. Of its copies, one whose bootstrap is complete. */
+/**
+ * The membership that the locker has chosen, as any client would. Of its copies, one whose bootstrap is
+ * complete.
+ */
 function followedMembership(examined: readonly BackendHealth[]): StoredMembership | undefined {
   const copies = examined.flatMap((each) => (each.isCurrent ? (storedBy(each) ?? []) : []));
   return copies.find(isBootstrapped) ?? copies[0];

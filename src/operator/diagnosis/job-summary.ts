@@ -1,6 +1,6 @@
 /**
- * What an operator sees of a job: its status, why, and where it belongs in a list. `jobs`, `check`, `inspect` and the
- * dashboard all use this, so they agree. All strings are printable.
+ * What an operator sees of a job: its status, why, and where it belongs in a list. `jobs`, `check`, `inspect`
+ * and the dashboard all use this, so they agree. All strings are printable.
  */
 import { formatMs } from "../../core/errors/format.js";
 import type { JobProblem, JobReport, RunReport } from "../../jobs/records/job-report.js";
@@ -237,8 +237,8 @@ function runningFor({ lastRun }: JobReport): string {
 
 /** The recorded skips of times that fell due during the last run. */
 function blockedRuns({ runs, lastRun }: JobReport): number {
-  // A run holds the lock before it starts, so one that starts late may have blocked the next time by then. A retry
-  // keeps its scheduled time, but may not have held the lock since.
+  // A run holds the lock before it starts, so one that starts late may have blocked the next time by then. A
+  // retry keeps its scheduled time, but may not have held the lock since.
   const dueAt = lastRun?.attempt === 1 ? lastRun.scheduledAt : undefined;
   const sinceMs = (dueAt ?? lastRun?.startedAt)?.getTime() ?? Infinity;
   return runs.filter(

@@ -1,4 +1,7 @@
-/** What an operator sees of a lock in a list. `list` and the dashboard both use this. All strings are printable. */
+/**
+ * What an operator sees of a lock in a list. `list` and the dashboard both use this. All strings are
+ * printable.
+ */
 import type { KeyReport } from "../../core/admin/inspect.js";
 import type { ListCoverage, ListedBackend } from "../../core/admin/list.js";
 import type { Locker } from "../../core/api/locker.js";

@@ -25,8 +25,8 @@ const UNITS = [
 ] as const;
 
 /**
- * A duration for a table: "41s", "12m", "3h5m", "2d". It may compare the clocks of two hosts, so it is clamped at
- * zero.
+ * A duration for a table: "41s", "12m", "3h5m", "2d". It may compare the clocks of two hosts, so it is
+ * clamped at zero.
  */
 export function roughMs(ms: number): string {
   const largest = UNITS.findIndex(([, unitMs]) => ms >= unitMs);

@@ -8,7 +8,10 @@ const CONTENDERS = 64;
 const SESSIONS = 4;
 const TURNS = 4;
 const MAX_TRIES = 200;
-/** Writes of one key take turns, and on a slow host a session may refuse to send the last ones. Those queue again. */
+/**
+ * Writes of one key take turns, and on a slow host a session may refuse to send the last ones. Those queue
+ * again.
+ */
 const NOT_SENT = ["BACKEND_UNRESPONSIVE", "BACKEND_NOT_SENT"];
 
 export const acquireCases: readonly ConformanceCase[] = casesOnStage([], {

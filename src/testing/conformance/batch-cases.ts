@@ -37,7 +37,8 @@ export const batchCases: readonly ConformanceCase[] = [
         const { keys, lockAll } = await prepare(stage, context, state);
         await stageWith(context, stage.session, keys[1]).grant(BOB);
 
-        // A store may report a conflict without a cause, for example while it creates the folder for a new key.
+        // A store may report a conflict without a cause, for example while it creates the folder for a new
+        // key.
         const written = (await lockAll()).map((outcome) => outcome !== "conflict");
         check(written[1] === false, `a swap of a ${state} key was written although its record had changed`);
         check(state === "new" || written.includes(true), "one conflict has made all other swaps fail");

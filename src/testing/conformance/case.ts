@@ -42,8 +42,8 @@ interface Restarts {
 }
 
 /**
- * The environment of a test case: one store, its clock, and a supply of unused keys. A case leaves only locks, counters
- * and job records behind.
+ * The environment of a test case: one store, its clock, and a supply of unused keys. A case leaves only
+ * locks, counters and job records behind.
  */
 export interface ConformanceContext {
   /** The backend that the sessions connect to, for cases that call its store's methods directly. */
@@ -58,13 +58,18 @@ export interface ConformanceContext {
   /** False for an adapter that only implements locks. Default true. */
   readonly storesJobs?: boolean | undefined;
   readonly restart?: Restarts | undefined;
-  /** Opens a session. All sessions of a context use the same store; the code that runs the cases must close them. */
+  /**
+   * Opens a session. All sessions of a context use the same store; the code that runs the cases must close
+   * them.
+   */
   open(overrides?: Partial<Deployment>): BackendSession | Promise<BackendSession>;
   /** Puts the backend into service. By default, a quarantined backend is bootstrapped. */
   inService?(session: BackendSession): Promise<void>;
   /** An unused key of at most 64 ASCII letters, digits and "-". */
   freshKey(): string;
-  /** Wall-clock time in microseconds, strictly increasing, and within `clockSkewMs` of the backend's clock. */
+  /**
+   * Wall-clock time in microseconds, strictly increasing, and within `clockSkewMs` of the backend's clock.
+   */
   proposal(): bigint;
   /** The current time in milliseconds, on the clock that {@link ConformanceContext.waitMs} uses. */
   nowMs(): number;
@@ -112,7 +117,10 @@ export function casesWith<On>(
 
 export const casesOf: Cases<ConformanceContext> = casesWith((context, test) => test(context));
 
-/** Returns the prerequisites of a test case that the context does not meet. The case can run if there are none. */
+/**
+ * Returns the prerequisites of a test case that the context does not meet. The case can run if there are
+ * none.
+ */
 export function missingNeeds(oneCase: ConformanceCase, context: ConformanceContext): readonly Need[] {
   const { restart, capabilities } = context;
   const offers: Readonly<Record<Need, boolean>> = {

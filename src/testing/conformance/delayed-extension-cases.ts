@@ -1,8 +1,9 @@
 /**
  * Conformance: an extension never shortens a lock, however late its requests and replies are.
  *
- * A store that counts from "now" must not mix two different nows. Suppose a lock has 4 s left, and an extension asks for 3 s.
- * If the store starts those 3 s, and looks up the old expiry 1.5 s later, the new expiry seems to be the later one.
+ * A store that counts from "now" must not mix two different nows. Suppose a lock has 4 s left, and an
+ * extension asks for 3 s. If the store starts those 3 s, and looks up the old expiry 1.5 s later, the new
+ * expiry seems to be the later one.
  */
 import { BackendError } from "../../core/errors/errors.js";
 import type { Backend, BackendSession } from "../../core/store/backend.js";

@@ -14,7 +14,9 @@ import { check, checkSame, codeOf } from "./check.js";
 import { casesWith, type Cases, type ConformanceContext } from "./case.js";
 import { timeLimit, type InTime } from "./time-limit.js";
 
-/** Owners as a locker makes them: 32 hexadecimal digits, and perhaps a label. This one has the longest label. */
+/**
+ * Owners as a locker makes them: 32 hexadecimal digits, and perhaps a label. This one has the longest label.
+ */
 export const ALICE: string = `a11ce000000000000000000000000001:${"%C3%BC".repeat(32)}`;
 export const BOB: string = "b0b00000000000000000000000000002";
 export const CAROL: string = "ca401000000000000000000000000003";

@@ -1,6 +1,6 @@
 /**
- * Conformance: a session releases a lock on the version that it remembers, and that version is out of date. In each
- * case Alice's session knows nothing of what has happened, since other sessions did it.
+ * Conformance: a session releases a lock on the version that it remembers, and that version is out of date.
+ * In each case Alice's session knows nothing of what has happened, since other sessions did it.
  */
 import { checkSame } from "./check.js";
 import type { ConformanceCase, ConformanceContext } from "./case.js";
@@ -45,7 +45,8 @@ export const staleReleaseCases: readonly ConformanceCase[] = [
       _,
       context,
     ) {
-      // Both locks are the first after a data loss, so a store that counts its writes gives them the same version.
+      // Both locks are the first after a data loss, so a store that counts its writes gives them the same
+      // version.
       const key = context.freshKey();
       const afterLoss = async (): Promise<Stage> => {
         const { session } = await wipedBackend(context);

@@ -1,6 +1,6 @@
 /**
- * Some checks only hold for a while: a lock of one second is "held" only if the question arrives within that second.
- * Such a check states its time limit, and that is the only way in which a case is ever repeated.
+ * Some checks only hold for a while: a lock of one second is "held" only if the question arrives within that
+ * second. Such a check states its time limit, and that is the only way in which a case is ever repeated.
  */
 import { ConformanceFailure } from "./check.js";
 

@@ -186,7 +186,9 @@ async function waitersOf(
   };
 }
 
-/** Wake-ups are lost until the session's subscription is open, so this first tries them out on separate keys. */
+/**
+ * Wake-ups are lost until the session's subscription is open, so this first tries them out on separate keys.
+ */
 async function untilListening(
   context: ConformanceContext,
   session: BackendSession,

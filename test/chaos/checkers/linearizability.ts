@@ -1,15 +1,15 @@
 /**
- * Compares a history with two perfect objects: a lock that gives out tokens, and a resource that refuses stale
- * writes. There must be one order in which these would have given the same answers, each at some moment between
- * question and answer (linearizability). Both objects work in the order of their tokens. So there is only one
- * order to try, with each step as early as it can be.
+ * Compares a history with two perfect objects: a lock that gives out tokens, and a resource that refuses
+ * stale writes. There must be one order in which these would have given the same answers, each at some moment
+ * between question and answer (linearizability). Both objects work in the order of their tokens. So there is
+ * only one order to try, with each step as early as it can be.
  */
 import { byKey, type History, type LeaseRecord, type Violation, type WriteRecord } from "../history.js";
 
 /**
- * Each lease begins between the call and the return of `acquire`, and ends when its holder stops to believe in
- * it. The next one has a larger token and begins later. Without `excludes` a lease may begin before the last one
- * ended: that is left when clocks are wrong.
+ * Each lease begins between the call and the return of `acquire`, and ends when its holder stops to believe
+ * in it. The next one has a larger token and begins later. Without `excludes` a lease may begin before the
+ * last one ended: that is left when clocks are wrong.
  */
 export function checkLock({ leases }: Pick<History, "leases">, excludes: boolean): readonly Violation[] {
   const found: Violation[] = [];
@@ -34,7 +34,9 @@ export function checkLock({ leases }: Pick<History, "leases">, excludes: boolean
   return found;
 }
 
-/** A write is taken unless a higher token was shown before. What a dead client wrote is known from the log. */
+/**
+ * A write is taken unless a higher token was shown before. What a dead client wrote is known from the log.
+ */
 export function checkResources({ leases, writes, logs }: History): readonly Violation[] {
   const found: Violation[] = [];
   const record = (what: string): void => void found.push({ checker: "resource", what });

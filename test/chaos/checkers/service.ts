@@ -1,4 +1,6 @@
-/** When only the membership changes, every job must get its lock, and a periodic job must run once per period. */
+/**
+ * When only the membership changes, every job must get its lock, and a periodic job must run once per period.
+ */
 import type { History, Violation } from "../history.js";
 
 export function checkWaits({ judged, refusals }: History): readonly Violation[] {

@@ -1,4 +1,6 @@
-/** A running cluster of three members, each on a machine of its own, and the faults that a member can suffer. */
+/**
+ * A running cluster of three members, each on a machine of its own, and the faults that a member can suffer.
+ */
 import { copyFileSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

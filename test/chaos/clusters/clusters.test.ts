@@ -1,4 +1,6 @@
-/** Real clusters of three members, whose leader is killed, frozen and isolated. Hosts have default settings. */
+/**
+ * Real clusters of three members, whose leader is killed, frozen and isolated. Hosts have default settings.
+ */
 import { expect, test } from "vitest";
 import { figure } from "../../tools/kit.js";
 import { describeWithServers } from "../../tools/servers/needs.js";
@@ -7,8 +9,8 @@ import { bringPorcupine } from "../porcupine.js";
 import { canBuildNetwork, CLUSTERS, FAULTS, play, type ClusterServer } from "./play.mjs";
 
 /**
- * A default lease has at least 25 seconds left, and needs a moment to be renewed. Consul and MongoDB occasionally take
- * longer than that to recover, which no client could hide.
+ * A default lease has at least 25 seconds left, and needs a moment to be renewed. Consul and MongoDB
+ * occasionally take longer than that to recover, which no client could hide.
  */
 const MAX_SURVIVABLE_OUTAGE_MS = 24_000;
 

@@ -1,4 +1,7 @@
-/** etcd3's own lock, for comparison: a client with default settings that takes free keys as often as a host does. */
+/**
+ * etcd3's own lock, for comparison: a client with default settings that takes free keys as often as a host
+ * does.
+ */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Etcd3 } from "etcd3";
 import type { Kit } from "../../tools/kit.js";

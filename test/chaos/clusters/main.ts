@@ -1,4 +1,7 @@
-/** Kills, freezes and isolates the leader of a cluster under a workload, and prints a report. `play.mjs` starts it. */
+/**
+ * Kills, freezes and isolates the leader of a cluster under a workload, and prints a report. `play.mjs`
+ * starts it.
+ */
 import type { Kit } from "../../tools/kit.js";
 import { waitUntil } from "../../tools/servers/wait-until.js";
 import { checkLock } from "../checkers/linearizability.js";
@@ -17,7 +20,10 @@ interface Period {
   readonly outageMs: number;
 }
 
-/** These keys are first requested during a fault, so their grants are the most likely to be lost. Their leases just expire. */
+/**
+ * These keys are first requested during a fault, so their grants are the most likely to be lost. Their leases
+ * just expire.
+ */
 const LATE_KEY_PREFIX = "late-";
 
 const closes: (() => unknown)[] = [];

@@ -1,8 +1,9 @@
 /**
- * Three machines, each a Linux network namespace, with this process as the router between them. It changes the routes
- * and mounts of this process, so it must run under `unshare --net --mount`.
+ * Three machines, each a Linux network namespace, with this process as the router between them. It changes
+ * the routes and mounts of this process, so it must run under `unshare --net --mount`.
  *
- * Proxies couldn't isolate a member: they can't tell which peer a connection comes from, and Consul also uses UDP.
+ * Proxies couldn't isolate a member: they can't tell which peer a connection comes from, and Consul also uses
+ * UDP.
  */
 import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
@@ -39,7 +40,10 @@ export function buildNetwork(): void {
   }
 }
 
-/** Silently drops all packets between this machine and the other two. Returns a function that ends the partition. */
+/**
+ * Silently drops all packets between this machine and the other two. Returns a function that ends the
+ * partition.
+ */
 export function isolate({ address }: Machine): () => void {
   const peers = MACHINES.map((each) => each.address).filter((each) => each !== address);
   const routes = peers.flatMap((peer) => [`from ${address} to ${peer}`, `from ${peer} to ${address}`]);

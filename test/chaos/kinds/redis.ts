@@ -64,7 +64,10 @@ export const durableRedis: Kind = redisKind("redis-durable", true);
 /** Under its own rules, Redis would take no snapshot in a phase that lasts less than a minute. */
 const SNAPSHOT_EVERY_MS = 1_500;
 
-/** Redis's stock configuration: it comes back with its latest snapshot, whose locks may have been released or extended since. */
+/**
+ * Redis's stock configuration: it comes back with its latest snapshot, whose locks may have been released or
+ * extended since.
+ */
 export const stockRedis: Kind = {
   ...redisKind("redis-stock", false),
   setsClock: false,

@@ -1,4 +1,7 @@
-/** One instance of an application: a locker with default settings and its own connections, which records its history. */
+/**
+ * One instance of an application: a locker with default settings and its own connections, which records its
+ * history.
+ */
 import { appendFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -21,7 +24,10 @@ export interface Host {
 export const FREE_KEY_PREFIX = "free-";
 /** The hosts take this key in turns. */
 export const BUSY_KEY = "busy";
-/** A run is due at every multiple of this. Each job has one run a minute, so a run may start up to a minute late. */
+/**
+ * A run is due at every multiple of this. Each job has one run a minute, so a run may start up to a minute
+ * late.
+ */
 export const RUN_EVERY_MS = 3_000;
 export const STEP_MS = 200;
 

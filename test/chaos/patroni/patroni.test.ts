@@ -40,7 +40,9 @@ const ASYNCHRONOUS: Setup = { replication: "asynchronous", losslessFailover: fal
 const FALSE_PROMISE: Setup = { replication: "asynchronous", losslessFailover: true };
 
 const MAX_EXTRA_PAUSE_MS = 3_000;
-/** A key that is first requested at the time of the fault, so that its grant is the most likely to be lost. */
+/**
+ * A key that is first requested at the time of the fault, so that its grant is the most likely to be lost.
+ */
 const LATE_KEY = "late";
 
 const porcupine = await bringPorcupine();
@@ -79,7 +81,8 @@ const test = kitTest.extend<{ play: (setup: Setup, scenario: Scenario) => Promis
 
 await describeWithAllServers(PATRONI_SERVERS, "Patroni", () => {
   describe("planned maintenance", () => {
-    // It runs alone. The hosts of other tests would share its event loop, and their work would count as its pause.
+    // It runs alone. The hosts of other tests would share its event loop, and their work would count as its
+    // pause.
     test("with losslessFailover, a switchover loses no lease, skips no run, and adds little to the outage", async ({
       play,
     }) => {

@@ -6,7 +6,10 @@ import { waitUntil } from "../../tools/servers/wait-until.js";
 import { STEP_MS } from "./host.js";
 import { WAITING } from "./workload.js";
 
-/** Writes as often as a host locks, and reconnects after each error. Resolves to the growing list of commit times. */
+/**
+ * Writes as often as a host locks, and reconnects after each error. Resolves to the growing list of commit
+ * times.
+ */
 export async function startSqlWriter(url: string, after: Kit["after"]): Promise<readonly number[]> {
   // Short timeouts, because a writer that is slow to notice the end of an outage would excuse a slow locker.
   const pool = new pg.Pool({

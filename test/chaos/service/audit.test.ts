@@ -1,4 +1,7 @@
-/** examples/sync-service.mjs needs both its lock and its guard: without either, the same two faults leave a wrong plan. */
+/**
+ * examples/sync-service.mjs needs both its lock and its guard: without either, the same two faults leave a
+ * wrong plan.
+ */
 import { expect, onTestFinished, test, vi } from "vitest";
 import { startCustomers } from "../../docs/examples/customers.js";
 import { SOURCE, startReplica, SYNCED, type Replica } from "../../docs/examples/replica.js";
@@ -32,7 +35,9 @@ await describeWithServer("postgres", "the example service", () => {
         source,
       );
 
-      /** The plan changes twice. The slow replica has asked for it in between, and is waiting for the reply. */
+      /**
+       * The plan changes twice. The slow replica has asked for it in between, and is waiting for the reply.
+       */
       async function changeTwice(id: number) {
         customers.changePlan(id);
         const held = customers.holdReply(id);

@@ -1,4 +1,7 @@
-/** A bad day for examples/sync-service.mjs. Each phase has its own servers and replicas, so `-t` can run it alone. */
+/**
+ * A bad day for examples/sync-service.mjs. Each phase has its own servers and replicas, so `-t` can run it
+ * alone.
+ */
 import { execFile } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
@@ -15,7 +18,9 @@ import { MINUTE_MS, startService, variablesOf, type Service } from "./service.js
 import { startAsDocumented } from "./start-as-documented.js";
 
 const UNAVAILABLE = "503 try-again";
-/** About two seconds of work for the slow servers. Hundreds would test the processors of this machine instead. */
+/**
+ * About two seconds of work for the slow servers. Hundreds would test the processors of this machine instead.
+ */
 const BURST = 60;
 const LOST_WEBHOOKS = 500;
 const OVERLOAD = { factor: 4, lastsMs: 40_000, minGoodput: 0.4, recoveryMs: 10_000 };
@@ -91,7 +96,8 @@ await describeWithAllServers([...QUORUM, "postgres", "mariadb", "prometheus"], "
   // webhooks or probes either, because any lock that a standby is granted would clear its alert.
   test("has no alert left after a read-only moment", async () => {
     const database = await startMariadb();
-    // A standby takes several real seconds to notice the recovery, which must be less than a minute of the rules.
+    // A standby takes several real seconds to notice the recovery, which must be less than a minute of the
+    // rules.
     const service = await startService([database], 4 * MINUTE_MS);
     const standbys = service.replicas.filter(({ log }) => !log.includes("leading"));
 
@@ -137,7 +143,8 @@ await describeWithAllServers([...QUORUM, "postgres", "mariadb", "prometheus"], "
     await service.expectAllSyncedDuring(Promise.all(added.map(prepare)));
     await service.expectAllSyncedDuring(service.deploy(servers));
 
-    // The new servers are now spares. The operator waits for a quiet time, in which no granted lock suppresses an alert.
+    // The new servers are now spares. The operator waits for a quiet time, in which no granted lock
+    // suppresses an alert.
     await sleep(3 * MINUTE_MS);
     expect(await service.alerts.active()).toEqual([]);
     await service.expectAllSyncedDuring(command("change-servers", "--yes"));
@@ -152,7 +159,10 @@ function startQuorum(): Promise<[RunningServer, RunningServer, RunningServer]> {
   return Promise.all([startAsDocumented(redis), startAsDocumented(etcd), startAsDocumented(memcached)]);
 }
 
-/** A request's cost depends on its keys, so batching doesn't raise the capacity, and a light load is enough to exceed it. */
+/**
+ * A request's cost depends on its keys, so batching doesn't raise the capacity, and a light load is enough to
+ * exceed it.
+ */
 async function startOnSlowServers({ msPerKey }: { readonly msPerKey: number }): Promise<Service> {
   const weightOf = (bytes: Buffer): number => new Set(bytes.toString("latin1").match(/customer:\d+/g)).size;
   const servers = await startQuorum();

@@ -1,4 +1,6 @@
-/** Three replicas of the example service, with their database, a load balancer, readiness probes and alerts. */
+/**
+ * Three replicas of the example service, with their database, a load balancer, readiness probes and alerts.
+ */
 import { expect, onTestFinished } from "vitest";
 import { idsFrom, startCustomers, type Customers } from "../../docs/examples/customers.js";
 import { startReplica, SYNCED, type Replica } from "../../docs/examples/replica.js";
@@ -108,7 +110,10 @@ export class Service {
     return (await this.#customers.audit(this.#sweptIds)).length;
   }
 
-  /** Sends webhooks at a fixed rate, however slow the service is, until `event` has ended. Resolves to the responses. */
+  /**
+   * Sends webhooks at a fixed rate, however slow the service is, until `event` has ended. Resolves to the
+   * responses.
+   */
   async trafficDuring(
     event: Promise<unknown>,
     perSecond: number = USUAL_PER_SECOND,
@@ -161,7 +166,10 @@ export class Service {
       .toEqual([]);
   }
 
-  /** Every phase ends with this. `fired` lists the alerts that the phase must have fired, and no other may have. */
+  /**
+   * Every phase ends with this. `fired` lists the alerts that the phase must have fired, and no other may
+   * have.
+   */
   async expectRecovery(fired: readonly string[] = []): Promise<void> {
     await this.loseWebhooks(1);
     const leaderWorks = this.until("the sweep", async () => (await this.unswept()) === 0);

@@ -1,4 +1,6 @@
-/** Crosses the common causes of an outage with the places that report them. The first line names the cause. */
+/**
+ * Crosses the common causes of an outage with the places that report them. The first line names the cause.
+ */
 import { once } from "node:events";
 import { expect } from "vitest";
 import { openLocker } from "../../../src/config/index.js";
@@ -210,7 +212,8 @@ async function expectEverywhere<Server>(
       expectCause("a lost lease", String(lease.signal.reason));
     }
     const places = Object.entries(PLACES).filter(([, { onlyReads }]) => !(onlyReads && cause.allowsReads));
-    // One at a time. A dozen processes that start together delay the servers' replies beyond the first warning.
+    // One at a time. A dozen processes that start together delay the servers' replies beyond the first
+    // warning.
     for (const [name, { report }] of places) {
       // Lockers that keep dialing would fill a frozen server's listen backlog, which is a different fault.
       await Promise.all(lockers.splice(0).map((each) => each.close()));

@@ -1,4 +1,5 @@
-// Takes a lock through the URL of every kind of backend, as a first-time user would, and checks the error messages.
+// Takes a lock through the URL of every kind of backend, as a first-time user would, and checks the error
+// messages.
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -53,8 +54,8 @@ async function lockOver(cli: Cli, url: string, env: Record<string, string> = {})
 const LONGEST = "ü".repeat(32);
 
 /**
- * Holds a lock, while `inspect` must say who does: by default host and process, else the label. Resolves to its
- * token.
+ * Holds a lock, while `inspect` must say who does: by default host and process, else the label. Resolves to
+ * its token.
  */
 async function expectHolderShown(cli: Cli, url: string, label?: string): Promise<bigint> {
   const key = 'a key/of "some" kind';

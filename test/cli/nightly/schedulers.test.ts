@@ -1,6 +1,6 @@
 /**
- * The recipes of `docs/jobs/scheduled-jobs.md` at their scheduled times, on the nights when daylight saving time
- * changes.
+ * The recipes of `docs/jobs/scheduled-jobs.md` at their scheduled times, on the nights when daylight saving
+ * time changes.
  */
 import { execFile } from "node:child_process";
 import { mkdir, readFile, writeFile } from "node:fs/promises";

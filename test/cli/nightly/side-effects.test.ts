@@ -1,4 +1,7 @@
-/** Our table must not stop a subscriber, or lock the application out, unnoticed. For pg_dump, see `../backups.test.ts`. */
+/**
+ * Our table must not stop a subscriber, or lock the application out, unnoticed. For pg_dump, see
+ * `../backups.test.ts`.
+ */
 import { readFileSync } from "node:fs";
 import { expect } from "vitest";
 import { postgresLocksSchema } from "../../../src/backends/postgres.js";

@@ -1,4 +1,6 @@
-/** TLS with a client certificate. The certificates are for locks.internal, so that `tls.servername` is needed. */
+/**
+ * TLS with a client certificate. The certificates are for locks.internal, so that `tls.servername` is needed.
+ */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";

@@ -1,4 +1,7 @@
-/** After a slow request, memcached's adapter is less sure of the time. The conformance suite must not blame it for that. */
+/**
+ * After a slow request, memcached's adapter is less sure of the time. The conformance suite must not blame it
+ * for that.
+ */
 import { expect, test } from "vitest";
 import { GRAIN_MS, readingOf, type ClockSample } from "../../../src/backends/memcached/clock.js";
 import { memory, type MemoryClock } from "../../../src/backends/memory.js";
@@ -9,12 +12,18 @@ import { expiryCases } from "../../../src/testing/conformance/expiry-cases.js";
 import { changed } from "../../tools/vitest/changed.js";
 import { DEPLOYMENT, sessionsOf, virtualSetup } from "../virtual-context.js";
 
-/** The adapter takes this for a pause of the server. A longer stall can really make a lock expire later than `lateByMs`. */
+/**
+ * The adapter takes this for a pause of the server. A longer stall can really make a lock expire later than
+ * `lateByMs`.
+ */
 const STALL_MS = 1_500;
 /** The later messages of a case only poll, or repeat a race. */
 const MAX_MESSAGES = 24;
 
-/** Reads the time as the memcached adapter does. `travel` is awaited for the request and the reply of each read. */
+/**
+ * Reads the time as the memcached adapter does. `travel` is awaited for the request and the reply of each
+ * read.
+ */
 function withCoarseClock(store: Store<unknown>, clock: MemoryClock, travel: () => Promise<void>) {
   let last: ClockSample | undefined;
   return changed(store, {

@@ -1,4 +1,7 @@
-/** `examples/billing.mjs` behind PgBouncer, adapted as its readers would. `test/chaos/billing.test.ts` has the crashes. */
+/**
+ * `examples/billing.mjs` behind PgBouncer, adapted as its readers would. `test/chaos/billing.test.ts` has the
+ * crashes.
+ */
 import { execFile, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";

@@ -1,4 +1,7 @@
-/** Two hosts run each example of docs/locking/common-mistakes.md. Only the wrong code may overlap their work, or keep the lock. */
+/**
+ * Two hosts run each example of docs/locking/common-mistakes.md. Only the wrong code may overlap their work,
+ * or keep the lock.
+ */
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { Readable, Writable } from "node:stream";

@@ -17,7 +17,10 @@ export interface Customers {
   changePlan(id: number): void;
   /** Changes these plans without webhooks, and makes the customers due for the sweep, in this order. */
   loseWebhooks(ids: readonly number[]): Promise<void>;
-  /** Resolves once the provider has read the customer's plan. It holds that reply back until you call the result. */
+  /**
+   * Resolves once the provider has read the customer's plan. It holds that reply back until you call the
+   * result.
+   */
   holdReply(id: number): Promise<() => void>;
   /** The provider always fails for these. */
   readonly broken: Set<number>;

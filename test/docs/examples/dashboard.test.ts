@@ -1,4 +1,7 @@
-/** The examples of docs/operating/dashboard.md, compiled and run against the published files. Only their port is changed. */
+/**
+ * The examples of docs/operating/dashboard.md, compiled and run against the published files. Only their port
+ * is changed.
+ */
 import { spawn } from "node:child_process";
 import { createJobs } from "../../../src/jobs/index.js";
 import { readFileSync } from "node:fs";

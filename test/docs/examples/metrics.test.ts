@@ -128,7 +128,10 @@ await describeWithServer("prometheus", "the dashboard and the alerts", (name) =>
     expect(execFileSync(promtool, ["check", "rules", ALERTS], { encoding: "utf8" })).toMatch(/7 rules found/);
   });
 
-  /** Expects whether an alert fires after six minutes of these series, which have a value for every 15 seconds. */
+  /**
+   * Expects whether an alert fires after six minutes of these series, which have a value for every 15
+   * seconds.
+   */
   async function expectAlert(alert: string, fires: boolean, input: Readonly<Record<string, string>>) {
     const found = await resolveServer(name);
     if ("missing" in found) throw new Error(found.missing);

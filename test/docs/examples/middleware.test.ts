@@ -1,4 +1,7 @@
-/** The handler wrappers of docs/locking/recipes.md, and the middlewares of docs/locking/common-mistakes.md, with clients that leave. */
+/**
+ * The handler wrappers of docs/locking/recipes.md, and the middlewares of docs/locking/common-mistakes.md,
+ * with clients that leave.
+ */
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer, request, type IncomingMessage, type ServerResponse } from "node:http";

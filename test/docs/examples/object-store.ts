@@ -1,4 +1,7 @@
-/** An adapter for object stores with conditional writes (If-Match, If-None-Match), such as S3, written from docs/internals/writing-an-adapter.md. */
+/**
+ * An adapter for object stores with conditional writes (If-Match, If-None-Match), such as S3, written from
+ * docs/internals/writing-an-adapter.md.
+ */
 import { BackendError, type Backend } from "quorum-lock";
 import {
   addressOf,

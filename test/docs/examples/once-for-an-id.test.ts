@@ -1,4 +1,7 @@
-/** The webhook recipe in `docs/locking/recipes.md`, in three processes that get the same events. One of them is killed. */
+/**
+ * The webhook recipe in `docs/locking/recipes.md`, in three processes that get the same events. One of them
+ * is killed.
+ */
 import { fork, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";

@@ -1,4 +1,6 @@
-/** The readiness endpoint of docs/operating/monitoring.md, in a process that has no logger and takes no locks. */
+/**
+ * The readiness endpoint of docs/operating/monitoring.md, in a process that has no logger and takes no locks.
+ */
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:http";

@@ -1,6 +1,6 @@
 /**
- * One application process for recipes.test.ts. It runs the recipes on request, and forwards the functions that they only
- * declare to the test.
+ * One application process for recipes.test.ts. It runs the recipes on request, and forwards the functions
+ * that they only declare to the test.
  */
 import { randomUUID } from "node:crypto";
 import { EventEmitter, once } from "node:events";

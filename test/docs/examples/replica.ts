@@ -12,7 +12,10 @@ export interface Replica {
   readonly url: string;
   /** The messages that it has logged. */
   readonly log: readonly string[];
-  /** Sends a webhook. Resolves to the response's status and outcome, such as "200 synced", or to "no response". */
+  /**
+   * Sends a webhook. Resolves to the response's status and outcome, such as "200 synced", or to "no
+   * response".
+   */
   notify(customer: unknown): Promise<string>;
   signal(name: NodeJS.Signals): void;
   /** Asks as the Deployment's probe does. */

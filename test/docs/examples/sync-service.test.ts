@@ -1,4 +1,7 @@
-/** What the example service answers. test/chaos/service shows why it needs its lock, and adds load and outages. */
+/**
+ * What the example service answers. test/chaos/service shows why it needs its lock, and adds load and
+ * outages.
+ */
 import { expect, onTestFinished, test, vi } from "vitest";
 import { openLocker } from "../../../src/config/index.js";
 import { freePort } from "../../tools/servers/free-port.js";

@@ -1,4 +1,6 @@
-/** Runs examples/deposit.mjs on each type of balance, and beside a holder that freezes at the worst moments. */
+/**
+ * Runs examples/deposit.mjs on each type of balance, and beside a holder that freezes at the worst moments.
+ */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
@@ -152,7 +154,8 @@ await describeWithAllServers(SERVERS, "the first program", () => {
     await holdBackCommit(old);
     old.freeze();
 
-    // The next holder's guard waits for the open transaction. An unguarded read would see 100, and erase that deposit.
+    // The next holder's guard waits for the open transaction. An unguarded read would see 100, and erase that
+    // deposit.
     const next = await startHolder();
     await waitUntil({ what: "a blocked guard", timeoutMs: 60_000 }, isAnyoneBlocked);
     old.resume();

@@ -1,4 +1,7 @@
-/** The migration recipe in docs/locking/recipes.md, with Flyway on a new database. Prisma would download its engine from outside npm. */
+/**
+ * The migration recipe in docs/locking/recipes.md, with Flyway on a new database. Prisma would download its
+ * engine from outside npm.
+ */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, onTestFinished } from "vitest";

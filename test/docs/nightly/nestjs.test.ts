@@ -1,4 +1,7 @@
-/** The code of docs/jobs/nestjs.md in real NestJS applications with TypeORM, which listen and shut down as in production. */
+/**
+ * The code of docs/jobs/nestjs.md in real NestJS applications with TypeORM, which listen and shut down as in
+ * production.
+ */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";

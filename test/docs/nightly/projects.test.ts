@@ -1,7 +1,7 @@
 /**
  * A new project with the packed package and many tools. A service that imports every entry point compiles,
- * runs, is tested and bundled. Of the optional packages only ioredis is installed, and the API of OpenTelemetry,
- * without which its entry point makes no sense.
+ * runs, is tested and bundled. Of the optional packages only ioredis is installed, and the API of
+ * OpenTelemetry, without which its entry point makes no sense.
  */
 import { execFile } from "node:child_process";
 import { rename } from "node:fs/promises";

@@ -1,4 +1,7 @@
-/** Yarn Plug'n'Play keeps this package in a zip file, from which our helper processes and threads must start too. */
+/**
+ * Yarn Plug'n'Play keeps this package in a zip file, from which our helper processes and threads must start
+ * too.
+ */
 import { execFile } from "node:child_process";
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";

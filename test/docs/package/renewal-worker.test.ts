@@ -1,4 +1,6 @@
-/** Bundlers leave the renewal worker's file behind. Jobs then still run, but the user has to hear about it. */
+/**
+ * Bundlers leave the renewal worker's file behind. Jobs then still run, but the user has to hear about it.
+ */
 import { execFile } from "node:child_process";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";

@@ -1,4 +1,6 @@
-/** The package isn't on npm, and its site isn't deployed. The release checklist says when to delete this file. */
+/**
+ * The package isn't on npm, and its site isn't deployed. The release checklist says when to delete this file.
+ */
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { expect, test } from "vitest";
 import { docsPages, root } from "./installed.js";

@@ -1,4 +1,7 @@
-/** The larger worlds with three servers. In a file of their own, they run beside those of `membership.test.ts`. */
+/**
+ * The larger worlds with three servers. In a file of their own, they run beside those of
+ * `membership.test.ts`.
+ */
 import { itKeepsThePromises } from "../promises.js";
 
 itKeepsThePromises([

@@ -1,4 +1,6 @@
-/** Plants one bug for each rule about restarts and failovers, and expects the maintenance worlds to find it. */
+/**
+ * Plants one bug for each rule about restarts and failovers, and expects the maintenance worlds to find it.
+ */
 import { expect, test } from "vitest";
 import { MAINTENANCE_BUGS } from "../maintenance-bugs.js";
 import { failedWith } from "../run-planted.js";

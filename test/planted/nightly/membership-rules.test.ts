@@ -1,7 +1,6 @@
 /**
- * Shows that each membership rule is needed. Random simulations rarely reach the histories that need these rules,
- * so the unit tests in `FILES` script them. Here each rule is removed,
- * and its history must fail.
+ * Shows that each membership rule is needed. Random simulations rarely reach the histories that need these
+ * rules, so the unit tests in `FILES` script them. Here each rule is removed, and its history must fail.
  */
 import { expect, test } from "vitest";
 import { MEMBERSHIP_BUGS } from "../membership-bugs.js";

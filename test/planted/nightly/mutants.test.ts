@@ -1,6 +1,7 @@
 /**
- * Tests the checkers: they find every planted bug, each checker is needed for at least one bug, and a mutant that
- * no longer applies is reported. Mutants are planted in compiled code, so they run through the command line.
+ * Tests the checkers: they find every planted bug, each checker is needed for at least one bug, and a mutant
+ * that no longer applies is reported. Mutants are planted in compiled code, so they run through the command
+ * line.
  */
 import { execFile } from "node:child_process";
 import { fileURLToPath } from "node:url";

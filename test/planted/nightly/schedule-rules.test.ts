@@ -1,4 +1,6 @@
-/** Plants one bug for each rule of scheduled jobs, and expects the worlds of `schedules.test.ts` to find it. */
+/**
+ * Plants one bug for each rule of scheduled jobs, and expects the worlds of `schedules.test.ts` to find it.
+ */
 import { expect, test } from "vitest";
 import { FENCE_BUGS, SCHEDULE_BUGS } from "../schedule-bugs.js";
 import { failedWith } from "../run-planted.js";

@@ -1,6 +1,7 @@
 /**
- * Looks at the servers behind the hosts' backs. A bug rarely gives a lock two holders, because that also takes a silent
- * holder and a rival that asks the right servers at the right time. The audit assumes the worst of both.
+ * Looks at the servers behind the hosts' backs. A bug rarely gives a lock two holders, because that also
+ * takes a silent holder and a rival that asks the right servers at the right time. The audit assumes the
+ * worst of both.
  */
 import { ownerHash } from "../../../src/core/locker/report/events.js";
 import type { BackendSession, Deployment } from "../../../src/core/store/backend.js";
@@ -30,8 +31,8 @@ export class Audit {
   }
 
   /**
-   * Every majority of the list must include a server that would refuse the lease's key until the lease ends. Resolves to
-   * true if the lease is valid, and that is so.
+   * Every majority of the list must include a server that would refuse the lease's key until the lease ends.
+   * Resolves to true if the lease is valid, and that is so.
    */
   async check(hold: Hold): Promise<boolean> {
     const { kernel, history, servers } = this.#world;
@@ -92,8 +93,9 @@ export class Audit {
   }
 
   /**
-   * An acquire that its host has long given up can still be executed after the last release. A frozen server has it in a buffer,
-   * or a partition delivers it late. Releases are only retried for twice the TTL. Its lock then has to expire.
+   * An acquire that its host has long given up can still be executed after the last release. A frozen server
+   * has it in a buffer, or a partition delivers it late. Releases are only retried for twice the TTL. Its
+   * lock then has to expire.
    */
   #mayHaveHadStragglers(index: number): boolean {
     return this.#world.history.faults
@@ -101,7 +103,10 @@ export class Audit {
       .some(({ servers, fromMs, untilMs }) => servers.includes(index) && untilMs - fromMs >= CONNECTION_MS);
   }
 
-  /** A holder that has detached its lock never learns of the release, so it can't undo a request that a fault has delayed past it. */
+  /**
+   * A holder that has detached its lock never learns of the release, so it can't undo a request that a fault
+   * has delayed past it.
+   */
   #mayHaveArrivedAfterDetach(owner: string, index: number): boolean {
     const { holds, faults } = this.#world.history;
     const hold = holds.find((each) => each.ownerHash === ownerHash(owner));

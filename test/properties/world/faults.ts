@@ -125,7 +125,8 @@ export class Faults {
       case "crash":
         return servers.forEach((server) => server.restart("kept", forMs));
       case "data loss":
-        // Durable servers that are all empty start at once, so one server must remember or show its restart (assumption A5).
+        // Durable servers that are all empty start at once, so one server must remember or show its restart
+        // (assumption A5).
         return servers.forEach((server) =>
           server.restart(server.index === 0 && server.capabilities.durable ? "kept" : "lost", forMs),
         );

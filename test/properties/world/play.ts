@@ -1,4 +1,7 @@
-/** Plays a scenario in virtual time. When its faults are over, further calls probe whether the deployment has recovered. */
+/**
+ * Plays a scenario in virtual time. When its faults are over, further calls probe whether the deployment has
+ * recovered.
+ */
 import { parseCron } from "../../../src/jobs/run/cron.js";
 import { drive, type Running } from "../../simulation/drain.js";
 import { found } from "../../simulation/found.js";
@@ -88,7 +91,10 @@ class Play {
     return world.history;
   }
 
-  /** The hosts that have lived through the faults take a new key. So does a new one, which finishes any reconfiguration. */
+  /**
+   * The hosts that have lived through the faults take a new key. So does a new one, which finishes any
+   * reconfiguration.
+   */
   *#probeRunningHosts(): Running<void> {
     const world = this.#world;
     const fresh = world.host("new");

@@ -1,4 +1,7 @@
-/** The servers and hosts of one scenario: production lockers and memory backends, on the simulator's clocks and network. */
+/**
+ * The servers and hosts of one scenario: production lockers and memory backends, on the simulator's clocks
+ * and network.
+ */
 import { createLocker, type Locker } from "../../../src/index.js";
 import { resolveOptions } from "../../../src/core/options/locker.js";
 import type { Deployment } from "../../../src/core/store/backend.js";

@@ -1,6 +1,6 @@
 /**
- * Checks multi-key and reentrant calls. Two jobs share a key only if one is nested in the other, and a job starts
- * with all of its keys. Without faults, calls never deadlock, so every call gets its keys.
+ * Checks multi-key and reentrant calls. Two jobs share a key only if one is nested in the other, and a job
+ * starts with all of its keys. Without faults, calls never deadlock, so every call gets its keys.
  */
 import { isHeldAt, type CallRecord, type History, type Violation } from "../history.js";
 

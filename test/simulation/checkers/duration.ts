@@ -4,7 +4,8 @@
  * - Its lease never outlasts the TTL.
  * - If nothing disturbs the holder, the lease lasts until the TTL has almost passed.
  * - Unless data is lost, nobody else gets the key before then, even if the holder dies.
- * - The same goes for a detached lock until it is released, even if a minority of the backends lose their data.
+ * - The same goes for a detached lock until it is released, even if a minority of the backends lose their
+ *   data.
  */
 import { leaseText, type History, type LongLockRecord, type Violation } from "../history.js";
 

@@ -1,6 +1,7 @@
 /**
- * At most one lease per key is valid at any instant of true time. If two leases overlap, one of them starts or is
- * extended while the other is valid. Checking those moments is therefore enough, and nothing is sampled.
+ * At most one lease per key is valid at any instant of true time. If two leases overlap, one of them starts
+ * or is extended while the other is valid. Checking those moments is therefore enough, and nothing is
+ * sampled.
  */
 import { isHeldAt, leaseText, type History, type Violation } from "../history.js";
 

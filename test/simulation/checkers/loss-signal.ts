@@ -1,6 +1,6 @@
 /**
- * In a running process, the loss signal fires during the last 50 ms of validity. A lease never reports that it is
- * held after it has expired, however long the process was paused.
+ * In a running process, the loss signal fires during the last 50 ms of validity. A lease never reports that
+ * it is held after it has expired, however long the process was paused.
  */
 import { leaseText, type History, type Violation } from "../history.js";
 

@@ -1,4 +1,7 @@
-/** A call only reports its key as held if a quorum has replied. Callers take that to mean that somebody else does the work. */
+/**
+ * A call only reports its key as held if a quorum has replied. Callers take that to mean that somebody else
+ * does the work.
+ */
 import type { History, Violation } from "../history.js";
 
 export function checkRefusals(history: History): readonly Violation[] {

@@ -1,6 +1,6 @@
 /**
- * An ended lease stays ended. It is not extended after it expires or after a newer lease was granted. Nor is it
- * extended after an operator deleted its lock on every backend, unless its own acquire was executed again
+ * An ended lease stays ended. It is not extended after it expires or after a newer lease was granted. Nor is
+ * it extended after an operator deleted its lock on every backend, unless its own acquire was executed again
  * afterwards.
  */
 import {
@@ -27,8 +27,8 @@ export function checkResurrection(history: History): readonly Violation[] {
 }
 
 function behindANewerOne(history: History, lease: LeaseRecord, end: EndRecord): string | undefined {
-  // A round that the backends confirmed just before an operator revoked the lock may finish after another client
-  // has acquired it.
+  // A round that the backends confirmed just before an operator revoked the lock may finish after another
+  // client has acquired it.
   if (!history.assumptions.expiryByClock || !isHeldAt(history, lease, end.setAtMs)) return undefined;
   const newer = history.leases.find(
     (other) => other.key === lease.key && other.wonAtMs < end.setAtMs && other.attemptAtMs > lease.wonAtMs,

@@ -1,11 +1,13 @@
 /**
- * Checks run-once jobs. Each scheduled time and each period starts at most once. A time is never skipped without a
- * reason, and "already-ran" names a run that started, or may have started.
+ * Checks run-once jobs. Each scheduled time and each period starts at most once. A time is never skipped
+ * without a reason, and "already-ran" names a run that started, or may have started.
  */
 import type { History, RunRecord, Violation } from "../history.js";
 import { START_MS } from "../process.js";
 
-/** The fraction of a period in which no second run may start: the locker's own fraction, minus clock drift. */
+/**
+ * The fraction of a period in which no second run may start: the locker's own fraction, minus clock drift.
+ */
 const PART_OF_PERIOD = 0.88;
 
 type Started = RunRecord & { readonly start: NonNullable<RunRecord["start"]> };
@@ -49,7 +51,10 @@ function isSecond(first: Started, second: Started): boolean {
   return second.start.atMs - first.start.lockedAtMs < PART_OF_PERIOD * first.job.everyMs;
 }
 
-/** Whether `skipped` can be explained by `run`, which either started or may have been recorded without starting. */
+/**
+ * Whether `skipped` can be explained by `run`, which either started or may have been recorded without
+ * starting.
+ */
 function isOrMayBe(run: RunRecord, skipped: RunRecord, isCalm: boolean): boolean {
   if (run.key !== skipped.key) return false;
   const isNamed =
@@ -61,12 +66,15 @@ function isOrMayBe(run: RunRecord, skipped: RunRecord, isCalm: boolean): boolean
 }
 
 /**
- * Allows one extra period. A host may be paused before it starts the job, and a backend that learns of a run late
- * underestimates its age by that delay.
+ * Allows one extra period. A host may be paused before it starts the job, and a backend that learns of a run
+ * late underestimates its age by that delay.
  */
 const MAX_PERIODS = 2;
 
-/** A periodic run is identified by the host's clock, so only true time can show whether two runs share a period. */
+/**
+ * A periodic run is identified by the host's clock, so only true time can show whether two runs share a
+ * period.
+ */
 function isOfPeriod({ start, calledAtMs, job }: RunRecord, skipped: RunRecord): boolean {
   return skipped.calledAtMs - (start?.atMs ?? calledAtMs) < MAX_PERIODS * job.everyMs;
 }

@@ -1,6 +1,6 @@
 /**
- * Once a newer holder has written through the guard, an older holder's write is rejected. Holders are ordered by
- * when they won, not by their tokens, so that a wrong token is a violation here too.
+ * Once a newer holder has written through the guard, an older holder's write is rejected. Holders are ordered
+ * by when they won, not by their tokens, so that a wrong token is a violation here too.
  */
 import { leaseText, type History, type LeaseRecord, type Violation } from "../history.js";
 

@@ -1,8 +1,8 @@
 /**
  * Checks two properties of fencing tokens:
  *
- * - Uniqueness: no token is issued twice for a key, and an attempt that starts after another lease was won gets a
- *   larger token.
+ * - Uniqueness: no token is issued twice for a key, and an attempt that starts after another lease was won
+ *   gets a larger token.
  * - Order: a lease that is won later has a larger token.
  *
  * Uniqueness needs no clock as long as no data is lost. After a data loss, both need wall clocks that agree.

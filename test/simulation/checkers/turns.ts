@@ -1,12 +1,12 @@
 /**
- * First come, first served when nothing goes wrong: later arrivals don't repeatedly pass a waiter that is queued on
- * all backends.
+ * First come, first served when nothing goes wrong: later arrivals don't repeatedly pass a waiter that is
+ * queued on all backends.
  */
 import type { History, LeaseRecord, Violation, WaiterRecord } from "../history.js";
 
 /**
- * How often a waiter may be passed: by a client that asks just as the key becomes free, after a split vote, and by
- * calls that queued inside their own locker before they asked.
+ * How often a waiter may be passed: by a client that asks just as the key becomes free, after a split vote,
+ * and by calls that queued inside their own locker before they asked.
  */
 const MAX_PASSED = 6;
 

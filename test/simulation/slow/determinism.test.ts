@@ -1,4 +1,7 @@
-/** A seed determines its world. This tries every eighth profile, and `../nightly/determinism.test.ts` tries them all. */
+/**
+ * A seed determines its world. This tries every eighth profile, and `../nightly/determinism.test.ts` tries
+ * them all.
+ */
 import { describe, expect, test } from "vitest";
 import { itIsDeterministicIn, PROFILE_NAMES, trace } from "../determinism.js";
 import { judge } from "../judge.js";

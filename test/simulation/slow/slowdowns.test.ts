@@ -21,7 +21,10 @@ const LIGHT: Omit<OverloadPlan, "store" | "servers"> = {
   slowMs: 30_000,
 };
 const BUSY = { callsPerSecond: 40, waitMs: undefined };
-/** What a lease row would grant through a pool of ten connections, with one commit each for taking and releasing it. */
+/**
+ * What a lease row would grant through a pool of ten connections, with one commit each for taking and
+ * releasing it.
+ */
 const plainRate = (commitMs: number): number => 10 / ((2 * commitMs) / 1_000);
 
 async function run(
@@ -41,7 +44,10 @@ async function run(
 }
 
 describe.each(DURABLE)("on %s", (store) => {
-  /** A try on MySQL takes two turns on one connection. With commits of 1.5 s, a few of them don't finish in five seconds. */
+  /**
+   * A try on MySQL takes two turns on one connection. With commits of 1.5 s, a few of them don't finish in
+   * five seconds.
+   */
   const mayFail = ({ commitMs }: Slowdown): number => (store === "mysql" && commitMs === 1_500 ? 5 : 0);
 
   test.each<Slowdown>([{ commitMs: 400 }, { commitMs: 1_500 }, { roundTripMs: 150 }])(

@@ -1,6 +1,7 @@
 /**
- * Plays the stories of this folder. Each line is a command to a client or a server, which the production code runs in
- * virtual time. The indented lines are the results, and `npm test -- test/simulation/stories -u` regenerates them.
+ * Plays the stories of this folder. Each line is a command to a client or a server, which the production code
+ * runs in virtual time. The indented lines are the results, and `npm test -- test/simulation/stories -u`
+ * regenerates them.
  */
 import { readdirSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
@@ -165,7 +166,9 @@ function createWorld(fanOut: "all" | undefined): (commands: readonly string[]) =
   };
 }
 
-/** These follow a request to the third server, which hedging wouldn't send. All other stories use the default. */
+/**
+ * These follow a request to the third server, which hedging wouldn't send. All other stories use the default.
+ */
 const ASK_ALL = new Set(["a-release-overtakes-its-acquire.txt", "a-server-hangs.txt"]);
 
 test.each(readdirSync(import.meta.dirname).filter((name) => name.endsWith(".txt")))("%s", async (name) => {

@@ -1,4 +1,7 @@
-/** A queue in one process that knows everything. Whenever something changes, it starts the calls that fit, oldest first. */
+/**
+ * A queue in one process that knows everything. Whenever something changes, it starts the calls that fit,
+ * oldest first.
+ */
 import type { Call, Workload } from "./workloads.js";
 
 /** How long each call has waited, in milliseconds. A refused call has no entry. */

@@ -1,6 +1,6 @@
 /**
- * Gives the same random arrivals to lockers on healthy servers and to an ideal queue. A closed loop would slow down with
- * the library, and so hide a queue that never drains.
+ * Gives the same random arrivals to lockers on healthy servers and to an ideal queue. A closed loop would
+ * slow down with the library, and so hide a queue that never drains.
  */
 import { expect } from "vitest";
 import { LockHeldError } from "../../../src/index.js";

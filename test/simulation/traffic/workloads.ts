@@ -17,7 +17,10 @@ export interface Call extends Demand {
 export interface Workload {
   /** The mean. A hold varies by half of it. */
   readonly holdMs: number;
-  /** The capacity, in calls per hold. Where it isn't obvious, it is about the rate at which an ideal queue refuses 1%. */
+  /**
+   * The capacity, in calls per hold. Where it isn't obvious, it is about the rate at which an ideal queue
+   * refuses 1%.
+   */
   readonly perHold: number;
   /** How many calls may have a key at once. */
   readonly room: number;
@@ -41,7 +44,10 @@ function locks(perHold: number, draw: Workload["draw"]): Workload {
   return { ...USUAL, perHold, draw, lock: (locker, { keys }, job) => locker.withLock(keys, job) };
 }
 
-/** Each call makes its own semaphore object, as a request handler does. Long jobs hold `stuck` permits throughout. */
+/**
+ * Each call makes its own semaphore object, as a request handler does. Long jobs hold `stuck` permits
+ * throughout.
+ */
 function semaphore(permits: number, stuck = 0): Workload {
   const room = permits - stuck;
   const of = (locker: Locker) => locker.semaphore("s", { permits });
@@ -102,7 +108,10 @@ export const WORKLOADS = {
 /** A fraction of the capacity. A peak is 60%, after three holds' time at 200%. */
 export type Load = number | "peak";
 
-/** A Poisson process: calls arrive whether or not earlier ones have finished. Each occupies its keys for `overheadMs` longer. */
+/**
+ * A Poisson process: calls arrive whether or not earlier ones have finished. Each occupies its keys for
+ * `overheadMs` longer.
+ */
 export function arrivals(workload: Workload, load: Load, overheadMs: number, seed: number): readonly Call[] {
   const { holdMs, perHold } = workload;
   const random = seededRandom(seed);

@@ -1,4 +1,5 @@
-// Acquires "account", and writes its name to PostgreSQL on each message: `fork(this, [NAME, DATABASE_URL, ...BACKEND_URLS])`.
+// Acquires "account", and writes its name to PostgreSQL on each message: `fork(this, [NAME, DATABASE_URL,
+// ...BACKEND_URLS])`.
 import pg from "pg";
 import { openLocker } from "quorum-lock/config";
 import { checkPostgresToken } from "quorum-lock/guard/postgres";

@@ -1,4 +1,7 @@
-/** What the library is for, on real servers: locks that outlive a server, and tokens that stop a frozen holder. */
+/**
+ * What the library is for, on real servers: locks that outlive a server, and tokens that stop a frozen
+ * holder.
+ */
 import { fork } from "node:child_process";
 import { once } from "node:events";
 import pg from "pg";

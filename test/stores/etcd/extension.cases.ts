@@ -1,4 +1,7 @@
-/** After an election, the remaining time that an etcd lease shows can't be trusted. So no extension relies on it. */
+/**
+ * After an election, the remaining time that an etcd lease shows can't be trusted. So no extension relies on
+ * it.
+ */
 import { expect } from "vitest";
 import { etcd } from "../../../src/backends/etcd.js";
 import { ALICE, eventually, grant, putInService } from "../../tools/kit.js";

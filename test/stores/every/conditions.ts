@@ -1,5 +1,6 @@
 /**
- * What a write stores, and the conditions of purges and of the fast path. `conflicts.ts` has those of compare-and-swap.
+ * What a write stores, and the conditions of purges and of the fast path. `conflicts.ts` has those of
+ * compare-and-swap.
  *
  * `../../planted/condition-bugs.ts` removes the conditions one at a time, and names the case that notices.
  */
@@ -118,7 +119,8 @@ function itChecksPurges(test: Test, kind: StoreOfKind): void {
     "a purge keeps locks, job records, and counters within their retention",
     async ({ scene: { store } }) => {
       const [old, job] = [freshPlace(), freshPlace()];
-      // A sweep of the SQL stores may start at any key. These sort after `old`, so one that deletes it sees them too.
+      // A sweep of the SQL stores may start at any key. These sort after `old`, so one that deletes it sees
+      // them too.
       const [locked, retained] = [`${old}_locked`, `${old}_retained`];
       await write(store, [locked], (seen) => ({
         ...expired(seen),
@@ -185,7 +187,8 @@ function itChecksPurges(test: Test, kind: StoreOfKind): void {
     await write(store, [key], expired);
     const { now } = await readKey(store, key, TO_INSPECT);
 
-    // The purge looks at the clock once it has read the only record. Its delete is then held up until the key is locked.
+    // The purge looks at the clock once it has read the only record. Its delete is then held up until the key
+    // is locked.
     let locking: Promise<unknown> | undefined;
     await purgeAll(purger, {
       atMostMs: now.atMostMs,

@@ -1,10 +1,11 @@
 /**
- * Compare-and-swap, on every store. Each case reads, lets exactly one thing change, and then sends writes that are based on
- * that read. They must conflict, and change nothing. The session usually hides a missing condition, because it finds the
- * change in its own read.
+ * Compare-and-swap, on every store. Each case reads, lets exactly one thing change, and then sends writes
+ * that are based on that read. They must conflict, and change nothing. The session usually hides a missing
+ * condition, because it finds the change in its own read.
  *
- * An adapter may build its conditions differently for each kind of write and each state of the key, so every change meets all
- * of them. `../../planted/condition-bugs.ts` removes the conditions one at a time, and names the case that notices.
+ * An adapter may build its conditions differently for each kind of write and each state of the key, so every
+ * change meets all of them. `../../planted/condition-bugs.ts` removes the conditions one at a time, and names
+ * the case that notices.
  */
 import { describe, expect } from "vitest";
 import { EMPTY_RECORD, type LockRecord } from "../../../src/core/protocol/lock-record.js";
@@ -84,7 +85,10 @@ type Make = (
 ) => Promise<unknown>;
 
 interface Change {
-  /** A change of a record stops every write of that key. Any other only stops the writes that are `underMetadata`. */
+  /**
+   * A change of a record stops every write of that key. Any other only stops the writes that are
+   * `underMetadata`.
+   */
   readonly of: "record" | "server";
   readonly states: readonly KeyState[];
   /** Default: every store. */
@@ -120,7 +124,8 @@ const CHANGES: Readonly<Record<string, Change>> = {
     make: writing((seen, i) => ({ ...lockedBy(BOB)(seen, i), counter: recordIn(seen).counter })),
   },
 
-  // Every write of ours changes the revision of etcd's counter. Only these show whether the lock is compared too.
+  // Every write of ours changes the revision of etcd's counter. Only these show whether the lock is compared
+  // too.
   "the server has deleted the lock": { of: "record", states: ["locked"], ...deleting("lock") },
   "the server has deleted the counter": { of: "record", states: OLD, ...deleting("counter") },
   "a rival has locked the key, and lost its counter": {
@@ -160,7 +165,8 @@ const CHANGES: Readonly<Record<string, Change>> = {
   "a quarantine has begun within the same incarnation": {
     of: "server",
     states: ANY,
-    // MongoDB can't compare a second document. It only stops the writes of old keys if the incarnation changes.
+    // MongoDB can't compare a second document. It only stops the writes of old keys if the incarnation
+    // changes.
     appliesTo: ({ kind }) => kind !== "mongodb",
     make: quarantineInPlace,
   },
@@ -383,7 +389,10 @@ function writing(next: Next): Make {
   return ({ store }, keys) => write(store, keys, next);
 }
 
-/** Starts from the record that was written. A read may only estimate its times, and writing those back would change them too. */
+/**
+ * Starts from the record that was written. A read may only estimate its times, and writing those back would
+ * change them too.
+ */
 function editing(edit: (record: LockRecord) => LockRecord): Make {
   return ({ store }, keys, written) =>
     write(store, keys, (seen, i) => edit(written?.get(keys[i] ?? "") ?? recordOrEmpty(seen)));

@@ -1,5 +1,5 @@
-// A script that never closes its locker: `node exiting.mjs SCENARIO CLIENT URL [OTHER_URL...]`. It prints "done" at its end.
-// CLIENT names one of `OWN_CLIENTS`, which gets the first URL, or is "config".
+// A script that never closes its locker: `node exiting.mjs SCENARIO CLIENT URL [OTHER_URL...]`. It prints
+// "done" at its end. CLIENT names one of `OWN_CLIENTS`, which gets the first URL, or is "config".
 import { once } from "node:events";
 import { loadConfig, openLocker } from "../../../dist/config/index.js";
 import { createLocker } from "../../../dist/index.js";

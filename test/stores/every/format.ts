@@ -1,6 +1,7 @@
 /**
- * Pins what a store keeps on its server. If one of these tests fails, this version and the last one may hold the same lock
- * at once. The samples are not snapshots, on purpose: see "Change the stored format" in CONTRIBUTING.md.
+ * Pins what a store keeps on its server. If one of these tests fails, this version and the last one may hold
+ * the same lock at once. The samples are not snapshots, on purpose: see "Change the stored format" in
+ * CONTRIBUTING.md.
  */
 import { hash } from "node:crypto";
 import { readFile } from "node:fs/promises";
@@ -85,7 +86,9 @@ export function itKeepsItsFormat(store: StoreOfKind): void {
   });
 }
 
-/** An empty server, and a backend with the default options, because the default names are part of the format. */
+/**
+ * An empty server, and a backend with the default options, because the default names are part of the format.
+ */
 async function setUp(store: StoreOfKind, after: After) {
   const server = await start(store);
   after(() => server.stop());

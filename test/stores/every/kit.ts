@@ -99,7 +99,10 @@ export interface Attempt {
   readonly fault: BackendError | undefined;
 }
 
-/** Fails unless the lock is granted, or is refused in time with an error that says that the server is unreachable. */
+/**
+ * Fails unless the lock is granted, or is refused in time with an error that says that the server is
+ * unreachable.
+ */
 export async function attempt(session: BackendSession): Promise<Attempt> {
   const key = freshKey();
   const { ms, value, error } = await timed(acquire(session, key, { ttlMs: TTL_MS }));
@@ -126,7 +129,9 @@ export async function recovers(session: BackendSession): Promise<void> {
   await eventually("it is back", () => session.status());
 }
 
-/** After the fault: a request without effect left no lock, and every lock can be released for the next owner. */
+/**
+ * After the fault: a request without effect left no lock, and every lock can be released for the next owner.
+ */
 export async function expectClean(session: BackendSession, attempts: readonly Attempt[]): Promise<void> {
   for (const { key, fault } of attempts) {
     const { lock } = await session.inspect(key);

@@ -1,6 +1,6 @@
 /**
- * What other clients do in the middle of a request. An adapter that reads and then writes must notice it. Each case
- * runs once for every server response after which it can happen.
+ * What other clients do in the middle of a request. An adapter that reads and then writes must notice it.
+ * Each case runs once for every server response after which it can happen.
  */
 import { expect, type TestAPI } from "vitest";
 import type { BackendSession } from "../../../src/core/store/backend.js";
@@ -13,8 +13,9 @@ import type { Store } from "./store.js";
 /** How long to wait for a reply after the cut, since the server may already have the whole request. */
 const LAST_ANSWER_MS = 50;
 /**
- * How often one moment is repeated. If the interruption takes more than a second, the adapter dials a backup connection,
- * which may win and so fail the request. That says nothing about the moment that we wanted to test.
+ * How often one moment is repeated. If the interruption takes more than a second, the adapter dials a backup
+ * connection, which may win and so fail the request. That says nothing about the moment that we wanted to
+ * test.
  */
 const MAX_LATE = 10;
 
@@ -45,8 +46,8 @@ async function atEveryMoment<T>({ proxy, session, before, ask, meanwhile, check 
     let isInterrupted = await isPending();
     if (isInterrupted) {
       await meanwhile(key);
-      // A slow server may have had the whole request before the cut, and so have executed it first. Its reply then
-      // arrives although nothing more can be sent.
+      // A slow server may have had the whole request before the cut, and so have executed it first. Its reply
+      // then arrives although nothing more can be sent.
       isInterrupted = await isPending();
     }
     proxy.heal();

@@ -4,8 +4,8 @@ import { certificate } from "../../tools/servers/certificates.js";
 import type { After, Running } from "./store.js";
 
 /**
- * The parameters to add to the server's URL, in which DIR stands for its folder. Or a function that returns a whole URL,
- * or a backend.
+ * The parameters to add to the server's URL, in which DIR stands for its folder. Or a function that returns a
+ * whole URL, or a backend.
  */
 export type Variant =
   | string
@@ -24,7 +24,9 @@ export interface Trial {
 
 export interface OptionTable {
   readonly adapter: (client: never, options: never) => Backend;
-  /** By the name of an option or a URL parameter. Settings of the client may be added under any other name. */
+  /**
+   * By the name of an option or a URL parameter. Settings of the client may be added under any other name.
+   */
   readonly trials: Readonly<Record<string, readonly Trial[]>>;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Two lockers that differ in one option, on one backend of three. Each file in `../kinds/` exports a table that says what
- * every option of its adapter and of its URLs does.
+ * Two lockers that differ in one option, on one backend of three. Each file in `../kinds/` exports a table
+ * that says what every option of its adapter and of its URLs does.
  */
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";

@@ -5,7 +5,10 @@ import { readKey, swapJob } from "../../../src/testing/conformance/one-record.js
 import { DEPLOYMENT } from "../../tools/kit.js";
 import type { After } from "./store.js";
 
-/** Reads the keys "a" and "b" now, and returns writes that are based on those reads. They set a key's counter to 1. */
+/**
+ * Reads the keys "a" and "b" now, and returns writes that are based on those reads. They set a key's counter
+ * to 1.
+ */
 export async function pendingWrites(backend: Backend, after: After) {
   const store = backend.open(DEPLOYMENT);
   after(() => store.close());

@@ -13,7 +13,9 @@ export interface Hosts {
   readonly prefix: string;
   /** A locker with its own connections, as on another host. It is closed after the case. */
   locker(options?: Partial<Omit<LockerOptions, "backends">>): Promise<Locker>;
-  /** Starts a process that holds the locks of `holding.mjs` and never releases them. Resolves when it does. */
+  /**
+   * Starts a process that holds the locks of `holding.mjs` and never releases them. Resolves when it does.
+   */
   holder(): Promise<Holder>;
 }
 

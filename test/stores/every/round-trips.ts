@@ -8,8 +8,8 @@ import type { TcpProxy } from "../../tools/servers/tcp-proxy.js";
 const DELAY_MS = 50;
 
 /**
- * Stops the adapters' clock until the test ends. Otherwise, a count would include whatever housekeeping falls due
- * meanwhile, such as MySQL's sweep of old records. Call it before opening the session.
+ * Stops the adapters' clock until the test ends. Otherwise, a count would include whatever housekeeping falls
+ * due meanwhile, such as MySQL's sweep of old records. Call it before opening the session.
  */
 export function stopHousekeeping(): void {
   const stopped = vi.spyOn(performance, "now").mockReturnValue(performance.now());

@@ -1,5 +1,6 @@
 /**
- * The samples in `../format/`. Each shows everything on one server, with placeholders for what differs between runs:
+ * The samples in `../format/`. Each shows everything on one server, with placeholders for what differs
+ * between runs:
  *
  * - `<ms+1h>`: an hour from now, on one of the clocks in {@link placeholdersOf}.
  * - `<origin>`: the server's own id.
@@ -14,7 +15,10 @@ import type { After, Running } from "./store.js";
 /** By key, path or table. */
 export type Data<Value = unknown> = Readonly<Record<string, Value>>;
 
-/** Reads and writes a whole server with its driver alone. It must not use the adapter, or it would follow a rename. */
+/**
+ * Reads and writes a whole server with its driver alone. It must not use the adapter, or it would follow a
+ * rename.
+ */
 export interface RawServer<Value = unknown> {
   readonly origin?: string;
   /** For a store that expires locks by the uptime of its process or its host. */

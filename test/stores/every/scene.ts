@@ -39,7 +39,10 @@ export interface Scene {
 
 export type Test = TestAPI<Kit & { readonly scene: Scene }>;
 
-/** Starts a server for the current suite. Its tests share the server and may restart it, so they run one at a time. */
+/**
+ * Starts a server for the current suite. Its tests share the server and may restart it, so they run one at a
+ * time.
+ */
 export function testOnOwnServer(kind: StoreOfKind): Test {
   const place = freshPlace();
   let server: Running;

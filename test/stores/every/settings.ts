@@ -45,7 +45,8 @@ export function itReportsWrongSettings(test: TestAPI<Kit>, store: Store): void {
       const place = `${PLACE}${i}`;
       return store.connect({ host: "127.0.0.1", port, dir: running.dir, place }, after);
     });
-    // With a quorum of two, one address and the third backend could rightly grant the lock before the other replies.
+    // With a quorum of two, one address and the third backend could rightly grant the lock before the other
+    // replies.
     const acquiring = locker({ backends: [...twice, memory()], quorum: 3 }).acquire("k");
     await expect(acquiring).rejects.toMatchObject({ code: "SAME_BACKEND" });
   });

@@ -1,6 +1,6 @@
 /**
- * Describes a store, so that the suites in this folder can run on all of them. `../kinds/` has one file for each
- * kind in `src/config/kinds.ts`. A new store needs that file, and a sample in `../format/`.
+ * Describes a store, so that the suites in this folder can run on all of them. `../kinds/` has one file for
+ * each kind in `src/config/kinds.ts`. A new store needs that file, and a sample in `../format/`.
  */
 import { describe } from "vitest";
 import type { ServerName } from "../../../scripts/servers.mjs";
@@ -28,7 +28,10 @@ export interface Address {
   readonly connectTimeoutMs?: number | undefined;
 }
 
-/** "deployment": the tests of `deployment.ts`, `format.ts` and `options.ts`, which need to run on only one variant of each kind. */
+/**
+ * "deployment": the tests of `deployment.ts`, `format.ts` and `options.ts`, which need to run on only one
+ * variant of each kind.
+ */
 export type List = "conformance" | "faults" | "waiting" | "recipes" | "example" | "deployment";
 
 export type Part = "lock" | "counter" | "metadata";
@@ -51,15 +54,23 @@ export interface Store {
   readonly connect: (address: Address, after: After) => Backend;
   /** Deletes a namespace and its metadata record. Default: restart the server without its data. */
   readonly wipe?: (server: Running, place: string) => Promise<unknown>;
-  /** For the comparison with the model. Missing if the tests can't see when the server will delete a record. */
+  /**
+   * For the comparison with the model. Missing if the tests can't see when the server will delete a record.
+   */
   readonly expiries?: Omit<Expiries, "leftMs"> & {
     leftMs(address: Address, kind: RecordKind, name: string): ReturnType<Expiries["leftMs"]>;
   };
   /** True if a restart starts a quarantine although the server has kept its data. */
   readonly distrustsRestarts?: true;
-  /** Makes the server evict a key's record, but not the metadata record. Missing if the store wouldn't notice that. */
+  /**
+   * Makes the server evict a key's record, but not the metadata record. Missing if the store wouldn't notice
+   * that.
+   */
   readonly evict?: (server: Running, place: string, key: string) => Promise<unknown>;
-  /** Deletes one part of what is stored, as an expiry or an operator would. Only for parts that the server keeps apart. */
+  /**
+   * Deletes one part of what is stored, as an expiry or an operator would. Only for parts that the server
+   * keeps apart.
+   */
   readonly deletes?: Partial<
     Record<Part, (server: Running, place: string, keys: readonly string[]) => Promise<unknown>>
   >;
@@ -90,7 +101,10 @@ export interface Store {
   readonly login?: (server: Running, after: After) => Promise<Login>;
 
   readonly example?: Example;
-  /** The backend that an application builds from a URL of the server, with default options. Needed for "deployment". */
+  /**
+   * The backend that an application builds from a URL of the server, with default options. Needed for
+   * "deployment".
+   */
   readonly fromUrl?: (url: string, after: After) => Backend;
   /** Endings of the server's URL that people write, such as a database. Default: none. */
   readonly urlEndings?: readonly string[];

@@ -1,7 +1,10 @@
 import type { BackendSession } from "../../../src/core/store/backend.js";
 import { ALICE, grant } from "../../tools/kit.js";
 
-/** The ways in which a key can come back into use between a scan for expired rows and their deletion. Each leaves a counter. */
+/**
+ * The ways in which a key can come back into use between a scan for expired rows and their deletion. Each
+ * leaves a counter.
+ */
 export const USES: Readonly<Record<string, (session: BackendSession, key: string) => Promise<unknown>>> = {
   "a lock": (session, key) => grant(session, key),
   "a released lock": (session, key) => grant(session, key).then(() => session.release(key, ALICE)),

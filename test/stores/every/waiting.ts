@@ -1,4 +1,6 @@
-/** Stores that send wake-ups: how soon the next waiter gets a released lock, and what happens if none arrive. */
+/**
+ * Stores that send wake-ups: how soon the next waiter gets a released lock, and what happens if none arrive.
+ */
 import { afterAll, beforeAll, expect } from "vitest";
 import type { Backend, BackendSession } from "../../../src/core/store/backend.js";
 import type { Locker } from "../../../src/core/api/locker.js";
@@ -129,8 +131,8 @@ export function itHandsOver(store: StoreOfKind): void {
 
       const before = seen.called();
       proxy.drop();
-      // A release may have been missed, so a new connection wakes every waiter. A real release at this point could let an
-      // attempt that is still in flight win without a wake-up.
+      // A release may have been missed, so a new connection wakes every waiter. A real release at this point
+      // could let an attempt that is still in flight win without a wake-up.
       await eventually("another wake-up", async () => seen.called() > before);
 
       Object.assign(system, processSystem);

@@ -1,4 +1,7 @@
-/** The examples of docs/locking/fencing.md for the first steps, Redis, HTTP and a column. `nightly/` has the others. */
+/**
+ * The examples of docs/locking/fencing.md for the first steps, Redis, HTTP and a column. `nightly/` has the
+ * others.
+ */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import pg from "pg";

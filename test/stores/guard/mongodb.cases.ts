@@ -1,4 +1,7 @@
-/** The tests of `mongodb.test.ts` that `nightly/mongodb.test.ts` repeats with older versions of Mongoose and of the driver. */
+/**
+ * The tests of `mongodb.test.ts` that `nightly/mongodb.test.ts` repeats with older versions of Mongoose and
+ * of the driver.
+ */
 import { Long, MongoClient, ObjectId, type ClientSession, type Collection } from "mongodb";
 import type { Mongoose, Schema, SchemaOptions } from "mongoose";
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
@@ -41,7 +44,10 @@ async function read(
   );
 }
 
-/** The driver is the one that this version of Mongoose comes with. The slow test of paused holders only uses that driver, unless `isThorough` is set. */
+/**
+ * The driver is the one that this version of Mongoose comes with. The slow test of paused holders only uses
+ * that driver, unless `isThorough` is set.
+ */
 export async function describeMongodbGuard(
   version: string,
   loadMongoose: () => Promise<typeof Mongoose>,

@@ -65,7 +65,8 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
       isRetryable: (error) => RETRYABLE.has(Number(Reflect.get(Object(error), "errno"))),
       waiting: () => waiting(1),
       oldSnapshot(level, firstStatement) {
-        // Only this server has innodb_snapshot_isolation on by default. The others lock the newest version of a row.
+        // Only this server has innodb_snapshot_isolation on by default. The others lock the newest version of
+        // a row.
         if (name !== "mariadb-11.8") return undefined;
         const hasSnapshot =
           level === "SERIALIZABLE" || (level === "REPEATABLE READ" && firstStatement === "read");

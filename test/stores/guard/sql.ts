@@ -184,7 +184,8 @@ export function testSqlGuard<Client extends Connection>(db: SqlGuard<Client>) {
       await db.waiting(newer);
       await set(older, id, 33);
       await older.query("COMMIT");
-      // An old snapshot may miss the write of the previous holder. The guard then fails, or on MariaDB the read.
+      // An old snapshot may miss the write of the previous holder. The guard then fails, or on MariaDB the
+      // read.
       const failure = db.oldSnapshot(level, "guard");
       expect(Reflect.get(Object(await outcome), "code")).toBe(failure);
       if (failure !== undefined) {

@@ -9,7 +9,10 @@ import { LOGIN_TRIALS, NAME_TRIALS, other, same, type OptionTable } from "../eve
 
 const PAGE = "x".repeat(200_000);
 
-/** memcached chooses its victims by size and age. So this deletes the key's item, and has the server evict a large one. */
+/**
+ * memcached chooses its victims by size and age. So this deletes the key's item, and has the server evict a
+ * large one.
+ */
 async function evict({ port }: Running, place: string, key: string): Promise<void> {
   const ask = (text: string, end = "\r\n") => textCall({ port, timeoutMs: 5_000, end }, `${text}\r\n`);
   const evictions = async () => /STAT evictions \d+/.exec(await ask("stats", "END\r\n"))?.[0];
@@ -56,8 +59,8 @@ const newest: Store = {
       const seconds = Number(/^HD t(-?\d+)/.exec(reply)?.[1] ?? 0);
       return seconds === -1 ? Infinity : seconds * 1_000;
     },
-    // An item outlasts its record by a second, and is rounded up to one. A counter that is ahead of the clock also gains
-    // the lag of the server's time of day.
+    // An item outlasts its record by a second, and is rounded up to one. A counter that is ahead of the clock
+    // also gains the lag of the server's time of day.
     surplusMs: () => 4_000,
   },
   connect({ host, port, place, connectTimeoutMs }, after) {

@@ -17,7 +17,8 @@ async function startFolder(): Promise<Running> {
     url: `sqlite:${join(dir, "locks.db")}`,
     port: 0,
     keepsData: true,
-    // There is nothing to restart. A checkpoint moves the log into the file, which other connections then read.
+    // There is nothing to restart. A checkpoint moves the log into the file, which other connections then
+    // read.
     async restart() {
       for (const name of (await readdir(dir)).filter((each) => each.endsWith(".db"))) {
         const client = new Database(join(dir, name));

@@ -1,6 +1,6 @@
 /**
- * Imitations of managed services. Each is a real server with the restrictions that its provider documents. None of them
- * is the real service, so they can't reveal a restriction that the documentation omits.
+ * Imitations of managed services. Each is a real server with the restrictions that its provider documents.
+ * None of them is the real service, so they can't reveal a restriction that the documentation omits.
  */
 import type { ServerName } from "../../../scripts/servers.mjs";
 import { askMysql, askPostgres } from "../../cli/with-servers.js";

@@ -1,4 +1,6 @@
-/** What may happen between a read and the write that is based on it, other than in `../every/conflicts.ts`. */
+/**
+ * What may happen between a read and the write that is based on it, other than in `../every/conflicts.ts`.
+ */
 import { expect } from "vitest";
 import { mysql } from "../../../src/backends/mysql.js";
 import { purge } from "../../../src/backends/mysql/statements.js";

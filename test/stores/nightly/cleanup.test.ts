@@ -1,4 +1,7 @@
-/** An application that uses each key once leaves many records behind. They must neither pile up nor slow down `list`. */
+/**
+ * An application that uses each key once leaves many records behind. They must neither pile up nor slow down
+ * `list`.
+ */
 import { expect, vi } from "vitest";
 import type { Backend, ListPage } from "../../../src/core/store/backend.js";
 import type { Store } from "../../../src/core/store/store.js";
@@ -22,7 +25,10 @@ const HOUR_MS = 3_600_000;
 const SQL = ["postgres", "mysql", "sqlite"];
 /** The other stores expire records by themselves. */
 const SWEPT = [...SQL, "consul", "zookeeper"];
-/** Redis and etcd keep locks apart from counters. Consul and ZooKeeper can't filter, and SQLite has no connection. */
+/**
+ * Redis and etcd keep locks apart from counters. Consul and ZooKeeper can't filter, and SQLite has no
+ * connection.
+ */
 const FILTERING = ["postgres", "mysql", "mongodb"];
 
 for (const described of await allStores()) {
@@ -45,7 +51,8 @@ for (const described of await allStores()) {
     test.for(cases)(
       "purges an expired %s record for each new one, at 1,000 keys a second",
       async (what, { served: { backend }, session, after }) => {
-        // The adapter's clock advances only with the traffic, so the result doesn't depend on the machine's speed.
+        // The adapter's clock advances only with the traffic, so the result doesn't depend on the machine's
+        // speed.
         let nowMs = performance.now();
         const clock = vi.spyOn(performance, "now").mockImplementation(() => nowMs);
         after(() => clock.mockRestore());

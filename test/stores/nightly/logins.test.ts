@@ -1,6 +1,6 @@
 /**
- * The renewal worker opens its own connections, with a copy of the client's settings. These tests block this process under
- * each kind of login and TLS setting. The certificates are for locks.internal.
+ * The renewal worker opens its own connections, with a copy of the client's settings. These tests block this
+ * process under each kind of login and TLS setting. The certificates are for locks.internal.
  */
 import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,4 +1,7 @@
-/** The runbook prescribes `quarantine` after a restore, so it must work on a store that has been busy for days. */
+/**
+ * The runbook prescribes `quarantine` after a restore, so it must work on a store that has been busy for
+ * days.
+ */
 import { expect } from "vitest";
 import type { Backend } from "../../../src/core/store/backend.js";
 import { readKey, swapKey } from "../../../src/testing/conformance/one-record.js";
@@ -7,7 +10,10 @@ import { DEPLOYMENT, eventually, figure, proposal, test, timed } from "../../too
 import { allStores, describeStore, start } from "../every/store.js";
 
 const KEYS = 100_000;
-/** Filling every store takes ten minutes, so those whose quarantine is a single write get fewer keys by default. */
+/**
+ * Filling every store takes ten minutes, so those whose quarantine is a single write get fewer keys by
+ * default.
+ */
 const FEWER_KEYS = process.env["QUORUM_LOCK_ALL_KEYS"] === "1" ? KEYS : 2_000;
 const WRITERS = 32;
 
@@ -50,8 +56,8 @@ for (const store of await allStores()) {
       expect(error).toBeUndefined();
       figure(`${store.server ?? store.kind}: quarantine with ${keys} keys`, `${ms.toFixed(0)} ms`);
       expect(operator.status().backends).toMatchObject([{ state: "quarantined" }]);
-      // Rewriting the keys can outlast the quarantine. `inspect` can't read the backend again until the next acquire
-      // has restored its membership.
+      // Rewriting the keys can outlast the quarantine. `inspect` can't read the backend again until the next
+      // acquire has restored its membership.
       if (rewritesKeys) await operator.withLock("after", { waitMs: 90_000 }, () => undefined);
       expect((await operator.admin.inspect(`order-${keys - 1}`)).counter).toBeGreaterThan(0n);
     });

@@ -1,6 +1,7 @@
 /**
- * No request is ever resent on another connection. Safety depends on that: a restarted memcached hands out the same CAS ids again, so a
- * compare-and-swap that reached it could match another client's write. The clients in `../kinds` retry as much as their drivers allow.
+ * No request is ever resent on another connection. Safety depends on that: a restarted memcached hands out
+ * the same CAS ids again, so a compare-and-swap that reached it could match another client's write. The
+ * clients in `../kinds` retry as much as their drivers allow.
  */
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";

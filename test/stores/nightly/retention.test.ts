@@ -67,7 +67,8 @@ await describeWithServer("redis-7", "job records", () => {
     if (backend.capabilities.lists)
       expect((await store.listJobs?.({ cursor: undefined, pageSize: 100 }))?.keys.toSorted()).toEqual(kept);
 
-    // A write that has stalled since before the deletion must not replace a new record, which may hold a claim.
+    // A write that has stalled since before the deletion must not replace a new record, which may hold a
+    // claim.
     await swapJob(store, "once", "a new claim", await readJob(store, "once", INTENT));
     expect(await swapJob(store, "once", "stale", stale)).toBe("conflict");
   });

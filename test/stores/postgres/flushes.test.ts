@@ -1,4 +1,6 @@
-/** A statement keeps its rows locked until its commit is on disk. So waiters must not flush, and grants must. */
+/**
+ * A statement keeps its rows locked until its commit is on disk. So waiters must not flush, and grants must.
+ */
 import { expect } from "vitest";
 import { postgres } from "../../../src/backends/postgres.js";
 import { openSession } from "../../../src/core/store/session.js";
@@ -11,7 +13,10 @@ import { describeWithServer } from "../../tools/servers/needs.js";
 import { changed } from "../../tools/vitest/changed.js";
 import { test as baseTest } from "./kit.js";
 
-/** Records how each insert or update would commit. Statement triggers run after the whole query, even if it changed nothing. */
+/**
+ * Records how each insert or update would commit. Statement triggers run after the whole query, even if it
+ * changed nothing.
+ */
 const RECORD_COMMITS = `CREATE TABLE commits (setting text);
   CREATE FUNCTION record() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
     INSERT INTO public.commits VALUES (current_setting('synchronous_commit')); RETURN NULL;

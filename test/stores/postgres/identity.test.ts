@@ -1,4 +1,6 @@
-/** Providers forbid some of the functions that identify a server. A loss of data must be noticed without them. */
+/**
+ * Providers forbid some of the functions that identify a server. A loss of data must be noticed without them.
+ */
 import { expect } from "vitest";
 import { mysql } from "../../../src/backends/mysql.js";
 import { postgres } from "../../../src/backends/postgres.js";

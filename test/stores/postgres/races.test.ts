@@ -13,7 +13,10 @@ import { pendingWrites } from "../every/pending-writes.js";
 import { USES } from "../every/uses.js";
 import { test } from "./kit.js";
 
-/** Holds up every insert while another session has the advisory lock. It polls, since our statements set `lock_timeout`. */
+/**
+ * Holds up every insert while another session has the advisory lock. It polls, since our statements set
+ * `lock_timeout`.
+ */
 const PAUSE_INSERTS = `CREATE FUNCTION pause() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
     WHILE NOT pg_try_advisory_xact_lock_shared(1) LOOP PERFORM pg_sleep(0.005); END LOOP; RETURN NEW;
   END $$;

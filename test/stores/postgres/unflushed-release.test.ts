@@ -23,7 +23,10 @@ async function writerOf(client: pg.Client, key: string): Promise<unknown> {
     .rows[0];
 }
 
-/** A server that no longer flushes in the background, and a second client that stalls between a read and its write. */
+/**
+ * A server that no longer flushes in the background, and a second client that stalls between a read and its
+ * write.
+ */
 const test = baseTest.extend("unflushed", async ({ postgresServer, ready, admin, pool, after }) => {
   const server = await postgresServer(QUIET);
   const session = await ready(server);

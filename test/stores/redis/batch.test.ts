@@ -1,4 +1,7 @@
-/** The operations of one turn of the event loop share script calls, and each has the same effect as it would alone. */
+/**
+ * The operations of one turn of the event loop share script calls, and each has the same effect as it would
+ * alone.
+ */
 import { describe, expect } from "vitest";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { acquire, ALICE, test } from "../../tools/kit.js";

@@ -114,7 +114,8 @@ export async function describeDataLoss(name: ServerName): Promise<void> {
       await redisServer.restart({ empty: false });
       await eventually("it answers", read);
 
-      // One request per second checks the incarnation in any case, so it takes two to show that the path is closed.
+      // One request per second checks the incarnation in any case, so it takes two to show that the path is
+      // closed.
       expect([await lock("a"), await lock("b")]).toEqual([undefined, undefined]);
     });
 

@@ -1,4 +1,6 @@
-/** Clients of every major version that the peer range allows, and of the oldest ioredis, as users make them. */
+/**
+ * Clients of every major version that the peer range allows, and of the oldest ioredis, as users make them.
+ */
 import { Cluster as Cluster6, Redis as Ioredis6 } from "ioredis";
 import { Cluster as Cluster5, Redis as Ioredis5 } from "ioredis-5";
 import { Cluster as Cluster54, Redis as Ioredis54 } from "ioredis-5.4";

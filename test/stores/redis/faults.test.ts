@@ -1,6 +1,6 @@
 /**
- * Every fault between a client and a real server causes a timely error with a code, the backend's name and the
- * cause.
+ * Every fault between a client and a real server causes a timely error with a code, the backend's name and
+ * the cause.
  */
 import { readFileSync } from "node:fs";
 import { mkdir } from "node:fs/promises";

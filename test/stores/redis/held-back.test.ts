@@ -83,7 +83,8 @@ await describeWithServer("redis-7", "a batch", (serverName) => {
     via.blackhole();
     via.heal();
 
-    // Acquires keep arriving, so that some are held back when the backup connection wins and the requests in flight fail.
+    // Acquires keep arriving, so that some are held back when the backup connection wins and the requests in
+    // flight fail.
     const old = { isAbandoned: false };
     acquire(session, "lost").catch(() => (old.isAbandoned = true));
     const replies: Promise<unknown>[] = [];

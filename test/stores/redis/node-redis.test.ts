@@ -1,4 +1,6 @@
-/** Clients of node-redis (5 and 6): what breaks, what comes back, and what becomes of the user's own client. */
+/**
+ * Clients of node-redis (5 and 6): what breaks, what comes back, and what becomes of the user's own client.
+ */
 import { connect, createServer } from "node:net";
 import { createClient, createClientPool, createCluster, createSentinel } from "redis";
 import { createClient as createClient5, createCluster as createCluster5 } from "redis-5";

@@ -1,4 +1,6 @@
-/** Servers that differ from a standalone Redis: Clusters, providers that forbid commands, and other products. */
+/**
+ * Servers that differ from a standalone Redis: Clusters, providers that forbid commands, and other products.
+ */
 import { Redis } from "ioredis";
 import { afterEach, expect, vi } from "vitest";
 import { redis } from "../../../src/backends/redis.js";

@@ -1,4 +1,5 @@
-// Ends or extends a lease in a process that is batching, and then stops without another turn of the event loop.
+// Ends or extends a lease in a process that is batching, and then stops without another turn of the event
+// loop.
 import { Redis } from "ioredis";
 import { createLocker } from "quorum-lock";
 import { redis } from "quorum-lock/redis";

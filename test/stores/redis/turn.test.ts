@@ -1,4 +1,7 @@
-/** A batch leaves at the end of the turn of the event loop, unless that would hold back a release or an extension. */
+/**
+ * A batch leaves at the end of the turn of the event loop, unless that would hold back a release or an
+ * extension.
+ */
 import { fork } from "node:child_process";
 import { once } from "node:events";
 import { setImmediate as nextTurn } from "node:timers/promises";

@@ -36,13 +36,19 @@ interface Options {
   readonly isKilled?: boolean;
   /** The whole process is stopped until the other host has the lock. */
   readonly isStopped?: boolean;
-  /** A copy of this repository, from which the job runs. The job renames it to `RELEASE.removed` before it blocks. */
+  /**
+   * A copy of this repository, from which the job runs. The job renames it to `RELEASE.removed` before it
+   * blocks.
+   */
   readonly release?: string;
   /** Default: this Node. */
   readonly node?: string;
 }
 
-/** Runs the job, and another host that wants the same lock. Returns what the job said, and when the other one had it. */
+/**
+ * Runs the job, and another host that wants the same lock. Returns what the job said, and when the other one
+ * had it.
+ */
 export async function play(
   options: Options,
 ): Promise<{ readonly said: readonly Said[]; readonly nextAtMs: number }> {

@@ -1,5 +1,5 @@
-// A process whose job blocks the event loop under a lock. Its argument says how. It prints a line of JSON when the
-// job starts, and another when it finishes.
+// A process whose job blocks the event loop under a lock. Its argument says how. It prints a line of JSON
+// when the job starts, and another when it finishes.
 import { renameSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { createLocker } from "../../../dist/index.js";

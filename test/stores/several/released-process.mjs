@@ -1,5 +1,5 @@
-// Ends jobs just when the renewal worker extends their locks. Its argument is the port of a Redis; it prints whether
-// the thread has extended any, and how many are left.
+// Ends jobs just when the renewal worker extends their locks. Its argument is the port of a Redis; it prints
+// whether the thread has extended any, and how many are left.
 import { Redis } from "ioredis";
 import { redis } from "../../../dist/backends/redis.js";
 import { createLocker } from "../../../dist/index.js";

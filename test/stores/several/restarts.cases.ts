@@ -1,4 +1,7 @@
-/** Real Redis and memcached servers that all restart. A short `maxValidityMs` shortens the quarantine, and nothing else. */
+/**
+ * Real Redis and memcached servers that all restart. A short `maxValidityMs` shortens the quarantine, and
+ * nothing else.
+ */
 import { expect } from "vitest";
 import type { ServerName } from "../../../scripts/servers.mjs";
 import { loadConfig } from "../../../src/config/index.js";
@@ -23,7 +26,9 @@ async function lockerOn(servers: readonly { readonly url: string }[], { after, l
   return { locker: opened, warnings };
 }
 
-/** Takes a lock, and leaves it like a frozen holder, who sends no heartbeat. Resolves to the end of its lease. */
+/**
+ * Takes a lock, and leaves it like a frozen holder, who sends no heartbeat. Resolves to the end of its lease.
+ */
 async function freezeWithLock(locker: Locker): Promise<number> {
   const lease = await locker.acquire("job", { ttlMs: SETTINGS.maxValidityMs });
   const validUntilMs = performance.now() + lease.remainingMs;

@@ -56,7 +56,8 @@ await describeWithServer("zookeeper", "what is stored in ZooKeeper", () => {
     await first.release("k", ALICE);
     const [path = ""] = await recordsOf(client, place.prefix);
 
-    // Alice has read the free record as version 2. Before she writes, Bob brings a new znode to the same version.
+    // Alice has read the free record as version 2. Before she writes, Bob brings a new znode to the same
+    // version.
     const swap = vi.spyOn(ZooKeeperStore.prototype, "write");
     onTestFinished(() => swap.mockRestore());
     swap.mockImplementationOnce(async function (this: ZooKeeperStore, ...write) {

@@ -12,7 +12,9 @@ export function certificate(name: string): string {
   return fileURLToPath(new URL(`./certificates/${name}`, import.meta.url));
 }
 
-/** A proxy that requires a client certificate. It has a thread of its own, so it works while a test blocks. */
+/**
+ * A proxy that requires a client certificate. It has a thread of its own, so it works while a test blocks.
+ */
 export async function startTlsProxy(
   targetPort: number,
 ): Promise<{ readonly port: number; stop(): Promise<unknown> }> {

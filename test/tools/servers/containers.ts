@@ -1,7 +1,8 @@
 // Runs a server in a container, through its image's own entry point.
 //
-// The engine may be in a virtual machine, as on Docker Desktop. So the host only reaches the server through a published
-// port, and every fault goes through the engine: on the host, a container's pid may belong to an unrelated process.
+// The engine may be in a virtual machine, as on Docker Desktop. So the host only reaches the server through a
+// published port, and every fault goes through the engine: on the host, a container's pid may belong to an
+// unrelated process.
 import { createWriteStream } from "node:fs";
 import { GenericContainer, getContainerRuntimeClient, Wait } from "testcontainers";
 import { PortTaken } from "./free-port.js";
@@ -11,7 +12,10 @@ class ServerContainer extends GenericContainer {
   /** Known even if the start fails. */
   id: string | undefined;
 
-  /** The port is fixed, so that clients find a restarted server. On its own, testcontainers would publish it on every interface. */
+  /**
+   * The port is fixed, so that clients find a restarted server. On its own, testcontainers would publish it
+   * on every interface.
+   */
   withLoopbackPort(port: number): this {
     this.withExposedPorts(port);
     this.hostConfig.PortBindings = { [`${port}/tcp`]: [{ HostIp: "127.0.0.1", HostPort: String(port) }] };

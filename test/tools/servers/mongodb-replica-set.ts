@@ -16,7 +16,10 @@ export interface ReplicaSet {
 const NAME = "main";
 const ELECTION_TIMEOUT_MS = 90_000;
 
-/** `settings` has an entry for each member, such as `{ arbiterOnly: true }`. Resolves when all of them replicate. */
+/**
+ * `settings` has an entry for each member, such as `{ arbiterOnly: true }`. Resolves when all of them
+ * replicate.
+ */
 export async function startReplicaSet(
   version: MongodbServerName,
   settings: readonly object[] = [{}, {}, {}],

@@ -42,7 +42,10 @@ interface PatroniNode extends Target {
   log(): string;
 }
 
-/** From the node to etcd, and from its peer to the node. HAProxy bypasses them, so clients can reach an isolated node. */
+/**
+ * From the node to etcd, and from its peer to the node. HAProxy bypasses them, so clients can reach an
+ * isolated node.
+ */
 type Links = Readonly<Record<"etcd" | "replication" | "api", TcpProxy>>;
 
 type After = (stop: () => unknown) => void;
@@ -59,7 +62,10 @@ const CALL_TIMEOUT_MS = 60_000;
 /** Each question costs Patroni a query. */
 const POLL_INTERVAL_MS = 250;
 
-/** Resolves when the cluster is healthy. Each server is stopped through `after`, even if a later one fails to start. */
+/**
+ * Resolves when the cluster is healthy. Each server is stopped through `after`, even if a later one fails to
+ * start.
+ */
 export async function startPatroniCluster(replication: Replication, after: After): Promise<PatroniCluster> {
   const etcd = await startEtcd("etcd-3.5");
   after(() => etcd.stop());
@@ -122,8 +128,9 @@ async function startNode(options: NodeOptions, after: After): Promise<PatroniNod
   });
 
   /**
-   * Patroni detaches PostgreSQL, so it isn't among the processes of `running`. If the test's process is killed, the
-   * node's folder is removed, and PostgreSQL shuts down within a minute because its pid file is gone.
+   * Patroni detaches PostgreSQL, so it isn't among the processes of `running`. If the test's process is
+   * killed, the node's folder is removed, and PostgreSQL shuts down within a minute because its pid file is
+   * gone.
    */
   async function killPostgres(): Promise<void> {
     // There is no file while PostgreSQL is shut down.
@@ -149,7 +156,10 @@ async function startNode(options: NodeOptions, after: After): Promise<PatroniNod
   };
 }
 
-/** A copy in another folder wouldn't help, because conda-forge's PostgreSQL reads its files from where it was installed. */
+/**
+ * A copy in another folder wouldn't help, because conda-forge's PostgreSQL reads its files from where it was
+ * installed.
+ */
 async function requireReachable(command: string): Promise<string> {
   const { error } = spawnSync(command, ["--version"], { uid: UNPRIVILEGED, gid: UNPRIVILEGED, cwd: "/" });
   if (error === undefined) return command;

@@ -1,4 +1,7 @@
-/** What no other test would notice: servers that outlive their tests, and a proxy that breaks connections in its own way. */
+/**
+ * What no other test would notice: servers that outlive their tests, and a proxy that breaks connections in
+ * its own way.
+ */
 import { spawn } from "node:child_process";
 import { existsSync } from "node:fs";
 import { mkdtemp } from "node:fs/promises";

@@ -14,7 +14,10 @@ export interface Target {
 }
 
 export interface RunningHaproxy extends RunningServer {
-  /** The names of the targets that get connections. After a start, that is all of them until their first checks. */
+  /**
+   * The names of the targets that get connections. After a start, that is all of them until their first
+   * checks.
+   */
   targetsInUse(): Promise<readonly string[]>;
 }
 

@@ -29,24 +29,25 @@ export interface TcpProxy {
   /** What clients have sent since {@link record}, including what hasn't reached the server. */
   sent(): Buffer;
   /**
-   * Counts the round trips of an operation: its longest chain of requests in which each was sent after the reply to
-   * the one before. Requests that travel side by side count once, however long the server takes.
+   * Counts the round trips of an operation: its longest chain of requests in which each was sent after the
+   * reply to the one before. Requests that travel side by side count once, however long the server takes.
    */
   roundTripsOf(operation: () => Promise<unknown>): Promise<number>;
   /**
-   * Half-open: nothing passes any more, and neither side is notified, also of a connection that the other side
-   * has closed. What is sent meanwhile is kept and delivered by {@link heal}, like the kernel's
+   * Half-open: nothing passes any more, and neither side is notified, also of a connection that the other
+   * side has closed. What is sent meanwhile is kept and delivered by {@link heal}, like the kernel's
    * retransmissions after a partition; a side that *resets* its connection discards what it had sent. New
    * connections are accepted and reach the server only after {@link heal}.
    */
   cut(direction?: Direction | "both"): void;
   /**
-   * Cuts the direction to the server as soon as the client has got that many further pieces of answers: in the
-   * middle of an operation of several requests. Resolves then.
+   * Cuts the direction to the server as soon as the client has got that many further pieces of answers: in
+   * the middle of an operation of several requests. Resolves then.
    */
   cutAfter(answers: number): Promise<void>;
   /**
-   * Cuts one direction when a client sends `text`, so that either this request or its reply is held back. Resolves then.
+   * Cuts one direction when a client sends `text`, so that either this request or its reply is held back.
+   * Resolves then.
    */
   cutAt(text: string, direction: Direction): Promise<void>;
   /** Like {@link cutAt}, for the request that follows `skipped` further ones. */
@@ -56,8 +57,8 @@ export interface TcpProxy {
   /** Resets all connections, to both sides, losing what was under way. New ones are welcome. */
   drop(): void;
   /**
-   * Loses every byte of the connections of this moment and notifies neither side, as a load balancer does. New
-   * ones work.
+   * Loses every byte of the connections of this moment and notifies neither side, as a load balancer does.
+   * New ones work.
    */
   blackhole(): void;
   /** {@link drop}, and the port is refused from now on. May be called again. */
@@ -196,7 +197,10 @@ interface Network {
   recorded?: Buffer[];
   requests: number;
   replyBytes: number;
-  /** The longest chain of answered requests. Each count has its own, so that it ignores replies to earlier requests. */
+  /**
+   * The longest chain of answered requests. Each count has its own, so that it ignores replies to earlier
+   * requests.
+   */
   chain: { length: number };
 }
 

@@ -3,8 +3,8 @@ import { AsyncLocalStorage } from "node:async_hooks";
 /**
  * Returns a function that disables every AsyncLocalStorage that has been used since this call.
  *
- * A job on a simulated host that has crashed never returns, so its storage stays enabled. Before Node 24, each of those
- * slows down every later promise in the process.
+ * A job on a simulated host that has crashed never returns, so its storage stays enabled. Before Node 24,
+ * each of those slows down every later promise in the process.
  */
 export function trackAsyncStorages(): () => void {
   const used = new Set<AsyncLocalStorage<unknown>>();

@@ -1,6 +1,7 @@
 /**
- * Stops every fast-check property before its test times out. A failure that is still being shrunk is then reported with
- * the smallest counterexample so far, instead of as a timeout without any. A run that stops without a failure fails too.
+ * Stops every fast-check property before its test times out. A failure that is still being shrunk is then
+ * reported with the smallest counterexample so far, instead of as a timeout without any. A run that stops
+ * without a failure fails too.
  */
 import * as fc from "fast-check";
 import { beforeEach } from "vitest";

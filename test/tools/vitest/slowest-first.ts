@@ -1,6 +1,7 @@
 /**
- * Without the durations of an earlier run, as in CI, vitest starts the largest files first. Some of our slowest files are
- * tiny, because they only register a shared suite. One worker would run them at the end, while the others are idle.
+ * Without the durations of an earlier run, as in CI, vitest starts the largest files first. Some of our
+ * slowest files are tiny, because they only register a shared suite. One worker would run them at the end,
+ * while the others are idle.
  */
 import { BaseSequencer, type TestSpecification } from "vitest/node";
 

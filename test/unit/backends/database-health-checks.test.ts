@@ -1,4 +1,6 @@
-/** What the health checks make of a server's answers, for settings that would each need a server of their own. */
+/**
+ * What the health checks make of a server's answers, for settings that would each need a server of their own.
+ */
 import { expect, test } from "vitest";
 import { checkHealth as checkConsul } from "../../../src/backends/consul/health-check.js";
 import { checkHealth as checkMongodb } from "../../../src/backends/mongodb/health-check.js";

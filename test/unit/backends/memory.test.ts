@@ -1,4 +1,7 @@
-/** What the memory backend cleans up, and when its fast path declines. The conformance suite tests its replies. */
+/**
+ * What the memory backend cleans up, and when its fast path declines. The conformance suite tests its
+ * replies.
+ */
 import { expect, test, vi } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
 import { EMPTY_RECORD, type LockRecord } from "../../../src/core/protocol/lock-record.js";

@@ -1,4 +1,7 @@
-/** `noop()` grants everything, must be the only backend, and warns about it. The conformance suite must reject it. */
+/**
+ * `noop()` grants everything, must be the only backend, and warns about it. The conformance suite must reject
+ * it.
+ */
 import { describe, expect, test } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
 import { noop } from "../../../src/backends/noop.js";

@@ -1,4 +1,6 @@
-/** pg only loads its code for `.pgpass` during a login, and a deployment may have deleted that code by then. */
+/**
+ * pg only loads its code for `.pgpass` during a login, and a deployment may have deleted that code by then.
+ */
 import pg from "pg";
 import { expect, test } from "vitest";
 import { postgres } from "../../../src/backends/postgres.js";

@@ -5,7 +5,8 @@ import { mysqlGuard } from "../../../src/guard/mysql.js";
 const DEADLOCK = 1213;
 const OK_IN_TRANSACTION = [{ serverStatus: 1, affectedRows: 1 }];
 
-// A shutdown or a KILL can interrupt a commit that is already in the log. No statement makes a real server fail just then.
+// A shutdown or a KILL can interrupt a commit that is already in the log. No statement makes a real server
+// fail just then.
 test("of all the errors of a commit, only a deadlock counts as a rollback", async () => {
   const rolledBack: number[] = [];
   for (let errno = 1_000; errno < 4_300; errno++) {

@@ -1,5 +1,6 @@
 --[[
-  Reads some locks and their wait queues, for a caller that won't write them. Writes nothing, and works on a replica.
+  Reads some locks and their wait queues, for a caller that won't write them. Writes nothing, and works on a
+  replica.
 
   KEYS: the locks. On a Redis Cluster, only one.
 

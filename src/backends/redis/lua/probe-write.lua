@@ -1,5 +1,6 @@
 --[[
-  Changes nothing, but fails like any other write if the server is out of memory, can't save its data or has too few replicas.
+  Changes nothing, but fails like any other write if the server is out of memory, can't save its data or has
+  too few replicas.
 
   KEYS: a key that never exists
 ]]

@@ -1,7 +1,7 @@
 --[[
-  The fast path: runs a batch of lock operations, each of which has a file in operations/. They only handle the common
-  cases, and decline any other. The client then falls back to compare-and-swap, with read.lua and swap.lua. Redis runs
-  the whole script atomically. If one operation fails, the others still run.
+  The fast path: runs a batch of lock operations, each of which has a file in operations/. They only handle
+  the common cases, and decline any other. The client then falls back to compare-and-swap, with read.lua and
+  swap.lua. Redis runs the whole script atomically. If one operation fails, the others still run.
 
   KEYS: the lock of each operation, followed by the metadata record if ARGV 1 is set
   ARGV
@@ -11,16 +11,16 @@
 
   Reply: a string with one line for each request
 
-  scripts.ts defines usualCounterTtlMs, maxValidityMs, skewMicros and reservationMs. scripts/embed-lua.mjs replaces
-  each @include line with that file.
+  scripts.ts defines usualCounterTtlMs, maxValidityMs, skewMicros and reservationMs. scripts/embed-lua.mjs
+  replaces each @include line with that file.
 ]]
 --- @include includes/encoding
 --- @include operations/acquire
 --- @include operations/release
 local expectedMetadata, checksIncarnation, requests = ARGV[1], ARGV[2] == '1', ARGV[3]
 
--- A server that has lost data must not vote until the client has seen that and quarantined it. This is checked at most
--- once for a batch.
+-- A server that has lost data must not vote until the client has seen that and quarantined it. This is
+-- checked at most once for a batch.
 local metadataMatches
 local function mayVote()
   if metadataMatches ~= nil then return metadataMatches end
@@ -34,7 +34,8 @@ local function mayVote()
   return metadataMatches
 end
 
--- Runs the request whose line spans the positions from..to. The rarer operations are only defined when they are needed.
+-- Runs the request whose line spans the positions from..to. The rarer operations are only defined when they
+-- are needed.
 local function runRequest(lockKey, from, to)
   local operation, ticket, owner, ttlOrFence, token = decodeRequest(requests, from, to)
   if operation == 'release' then return release(lockKey, owner, ticket) end

@@ -10,16 +10,17 @@ const LOOPBACK = /^(localhost|127\.0\.0\.1|\[?::1\]?)(?=:\d)|^(?=\/)/;
 /**
  * Returns a short hash of each backend's address. There are two special cases:
  *
- * - Different servers can have the same address, as behind a pooler that routes by user. The backend's name then
- *   distinguishes them.
- * - In a list that also has remote servers, `localhost` means a different server on each host, so the host name
- *   replaces it.
+ * - Different servers can have the same address, as behind a pooler that routes by user. The backend's name
+ *   then distinguishes them.
+ * - In a list that also has remote servers, `localhost` means a different server on each host, so the host
+ *   name replaces it.
  */
 export function addressIdsOf(
   backends: readonly Pick<Backend, "kind" | "name" | "address">[],
   hostName: string,
 ): readonly string[] {
-  // With the kind in front, a loopback address would go unnoticed, and the servers of two hosts would get one id.
+  // With the kind in front, a loopback address would go unnoticed, and the servers of two hosts would get one
+  // id.
   const addresses = backends.map((backend) => withServer(backend.address, nameWithoutKind(backend)));
   const host = addresses.every((address) => LOOPBACK.test(address)) ? "localhost" : hostName;
   const locations = addresses.map((address) => address.replace(LOOPBACK, host));

@@ -1,11 +1,15 @@
 /**
- * Stops requests to a backend that has stopped replying, so that they don't pile up without bound. The concurrency limit
- * can't do that while the other backends form a quorum, since every attempt is then answered at once.
+ * Stops requests to a backend that has stopped replying, so that they don't pile up without bound. The
+ * concurrency limit can't do that while the other backends form a quorum, since every attempt is then
+ * answered at once.
  */
 import { elapsedMs, type Instant, type System, type Timer } from "../../protocol/time.js";
 import { READ_MS } from "../time/deadline.js";
 
-/** The limit on pending requests for a backend that the quorum can do without, once it is silent for {@link SILENCE_MS}. */
+/**
+ * The limit on pending requests for a backend that the quorum can do without, once it is silent for
+ * {@link SILENCE_MS}.
+ */
 const MAX_IF_SILENT = 512;
 /** This is short, because a busy locker sends thousands of requests a second. */
 const SILENCE_MS = 100;
@@ -20,7 +24,9 @@ export interface BreakerOptions {
   readonly isDispensable: boolean;
 }
 
-/** Why a request is not sent: the backend has stopped replying, or this process sends more than it can answer. */
+/**
+ * Why a request is not sent: the backend has stopped replying, or this process sends more than it can answer.
+ */
 export type Refusal = "silent" | "overloaded";
 
 export class CircuitBreaker {

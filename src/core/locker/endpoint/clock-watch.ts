@@ -44,7 +44,10 @@ export class ClockWatch {
     };
   }
 
-  /** The wall time for schedules. If most backends agree that this host's clock is wrong, it is corrected by theirs. */
+  /**
+   * The wall time for schedules. If most backends agree that this host's clock is wrong, it is corrected by
+   * theirs.
+   */
   timeOfDayMs(): number {
     return Math.round(calendarOf(this.#system).wallMs() + hostWrongByMs(this.#offsets, this.#allowedMs));
   }

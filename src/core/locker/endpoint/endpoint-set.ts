@@ -1,6 +1,6 @@
 /**
- * A set of endpoints, with one bit for each index. It is a number and not a `Set` because a process may hold a
- * hundred thousand leases, and each lease keeps several of these.
+ * A set of endpoints, with one bit for each index. It is a number and not a `Set` because a process may hold
+ * a hundred thousand leases, and each lease keeps several of these.
  */
 export type EndpointSet = number;
 

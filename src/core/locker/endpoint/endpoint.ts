@@ -1,6 +1,6 @@
 /**
- * One entry in a locker's list of backends. It sends requests, turns failures into `BackendError`s, tracks health
- * and latency, and retries what must arrive. Whether it is a member is up to `membership/`.
+ * One entry in a locker's list of backends. It sends requests, turns failures into `BackendError`s, tracks
+ * health and latency, and retries what must arrive. Whether it is a member is up to `membership/`.
  */
 import { outsideCaller } from "../../runtime/async-context.js";
 import type {
@@ -48,8 +48,8 @@ const PEAK_DECAY = 0.95;
 /** The weight of a new measurement in the usual latency, as in TCP (RFC 6298). */
 const AVERAGE_GAIN = 1 / 8;
 /**
- * Faults of the connection, where the server itself may be healthy. Timeouts are included, because a connection
- * that a firewall has silently dropped looks like a hung server until the adapter gives up on it.
+ * Faults of the connection, where the server itself may be healthy. Timeouts are included, because a
+ * connection that a firewall has silently dropped looks like a hung server until the adapter gives up on it.
  */
 const CONNECTION_FAULTS: ReadonlySet<BackendErrorCode> = new Set([
   "BACKEND_DISCONNECTED",
@@ -58,8 +58,8 @@ const CONNECTION_FAULTS: ReadonlySet<BackendErrorCode> = new Set([
 ]);
 
 /**
- * A request to one or more endpoints. Each of them calls `onReply` or `onFault` asynchronously, or neither if it
- * never replies. An attempt is a single such object for all of its endpoints, which saves two closures per
+ * A request to one or more endpoints. Each of them calls `onReply` or `onFault` asynchronously, or neither if
+ * it never replies. An attempt is a single such object for all of its endpoints, which saves two closures per
  * endpoint.
  */
 export interface EndpointRequest<T> {
@@ -69,7 +69,10 @@ export interface EndpointRequest<T> {
   send(session: BackendSession, endpoint: Endpoint): Promise<T>;
   onReply(reply: T, endpoint: Endpoint): void;
   onFault(fault: BackendError, endpoint: Endpoint): void;
-  /** Called for each try whose connection was lost while the server may have been working on it, even if it is resent. */
+  /**
+   * Called for each try whose connection was lost while the server may have been working on it, even if it is
+   * resent.
+   */
   onUnanswered?(endpoint: Endpoint): void;
 }
 
@@ -105,13 +108,16 @@ export class Endpoint {
   /** The quarantine that the last reply showed. */
   quarantine: EndpointQuarantine | undefined;
   /**
-   * The keys that other owners hold on this backend while it is quarantined or foreign, and until when. They may be
-   * the leases of a client with a stale endpoint list; see `vote/split-brain-check.ts`.
+   * The keys that other owners hold on this backend while it is quarantined or foreign, and until when. They
+   * may be the leases of a client with a stale endpoint list; see `vote/split-brain-check.ts`.
    */
   readonly suspectLocks: Map<string, Instant> = new Map();
   /** The last measured latency, or 0 before the first. */
   latencyMs = 0;
-  /** A moving average. The last latency may be that of a release, which on most stores is far quicker than an acquire. */
+  /**
+   * A moving average. The last latency may be that of a release, which on most stores is far quicker than an
+   * acquire.
+   */
   usualLatencyMs = 0;
   /** The highest recent latency. Undefined before the first reply. */
   peakLatencyMs: number | undefined;
@@ -129,7 +135,10 @@ export class Endpoint {
    */
   readonly #refusalFaults: Partial<Record<Refusal, BackendError>> = {};
   #whenAllAnswered: (() => void) | undefined;
-  /** When the first request since the last reply was sent. A timeout doesn't end that silence, but a refusal does. */
+  /**
+   * When the first request since the last reply was sent. A timeout doesn't end that silence, but a refusal
+   * does.
+   */
   #awaitedSince: Instant | undefined;
   /** Only the first request after each reply is timed, which saves clock readings under load. */
   #measuresNext = true;
@@ -138,7 +147,8 @@ export class Endpoint {
 
   constructor(backend: Backend, index: number, { resolved, system, reporter, clockWatch }: EndpointContext) {
     const deployment = deploymentOn(backend, resolved);
-    // If several hosts judge a lock's expiry, the one whose clock is ahead must not expire it under a valid lease.
+    // If several hosts judge a lock's expiry, the one whose clock is ahead must not expire it under a valid
+    // lease.
     const longerMs = backend.capabilities.severalClocks === true ? deployment.clockSkewMs : 0;
     this.index = index;
     this.backend = backend;
@@ -230,7 +240,8 @@ export class Endpoint {
 
   #answered<T>(request: EndpointRequest<T>, sentAt: Instant | undefined, reply: T): void {
     this.#onSettled();
-    // A call without a result, such as leaving a wait queue, may resolve without having heard from the server.
+    // A call without a result, such as leaving a wait queue, may resolve without having heard from the
+    // server.
     if (reply !== undefined) this.#recordReply(reply, sentAt);
 
     try {
@@ -373,7 +384,9 @@ export class Endpoint {
     return this.sinceFaultMs(this.#system.now()) < RECENT_FAULT_MS ? this.#health.latest?.fault : undefined;
   }
 
-  /** Retries a request until the backend acknowledges it, or until it no longer matters. See `RetryQueue.add`. */
+  /**
+   * Retries a request until the backend acknowledges it, or until it no longer matters. See `RetryQueue.add`.
+   */
   deliver(
     delivery: Delivery,
     { hasFailed = false }: { readonly hasFailed?: boolean } = {},
@@ -451,7 +464,9 @@ export class Endpoint {
     return this.#session.storesJobs;
   }
 
-  /** True if the backend has no wait queue, so that a new caller can take a released key ahead of its waiters. */
+  /**
+   * True if the backend has no wait queue, so that a new caller can take a released key ahead of its waiters.
+   */
   get lacksWaitQueue(): boolean {
     return this.#session.hasWaitQueue !== true && this.backend.capabilities.grantsEverything !== true;
   }
@@ -466,7 +481,10 @@ export class Endpoint {
     return this.isInService() && this.#health.outage === undefined;
   }
 
-  /** True if the backend replies, and is identified, not quarantined and not a duplicate. It may reject writes. */
+  /**
+   * True if the backend replies, and is identified, not quarantined and not a duplicate. It may reject
+   * writes.
+   */
   isInService(): boolean {
     return (
       this.#health.contact === "replying" &&
@@ -487,7 +505,9 @@ export class Endpoint {
     return latest === undefined ? Infinity : elapsedMs(latest.at, now);
   }
 
-  /** How long the backend has owed a reply. A silence is forgotten once nobody has asked for a few seconds. */
+  /**
+   * How long the backend has owed a reply. A silence is forgotten once nobody has asked for a few seconds.
+   */
   awaitedMs(now: Instant): number {
     if (this.#awaitedSince === undefined) return 0;
     const isCurrent =
@@ -501,8 +521,9 @@ export class Endpoint {
   }
 
   /**
-   * The time until the pending reply is overdue, or at most 0 if it already is. This is only a hint, since a stalled
-   * process may have unread replies. `allowsForDial` gives a backend that has never replied the time to connect.
+   * The time until the pending reply is overdue, or at most 0 if it already is. This is only a hint, since a
+   * stalled process may have unread replies. `allowsForDial` gives a backend that has never replied the time
+   * to connect.
    */
   overdueInMs(now: Instant, { allowsForDial = false }: { readonly allowsForDial?: boolean } = {}): number {
     const firstReplyMs = allowsForDial ? FIRST_REPLY_MS : 0;
@@ -541,12 +562,14 @@ export class Endpoint {
   }
 }
 
-/** A registered symbol, because an application may import its locker as an ES module, and require its jobs. */
+/**
+ * A registered symbol, because an application may import its locker as an ES module, and require its jobs.
+ */
 const OPTIONAL_REFUSAL = Symbol.for("quorum-lock.optional-refusal");
 
 /**
- * Wraps a request that locking doesn't need, so that a refusal does not mark the backend as faulty. memcached can't
- * list its keys, and a user may be denied the job records, yet both are healthy for locks.
+ * Wraps a request that locking doesn't need, so that a refusal does not mark the backend as faulty. memcached
+ * can't list its keys, and a user may be denied the job records, yet both are healthy for locks.
  */
 export function optionalRequest<T>(request: Promise<T>): Promise<T> {
   return request.catch((error: unknown) => {

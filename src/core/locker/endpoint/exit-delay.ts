@@ -1,12 +1,15 @@
 /**
  * Keeps the process alive while one backend has requests that no caller is waiting for.
  *
- * A release returns once A and B have replied. If the process then exited, a slower C would keep the lock for a whole TTL,
- * and so would the backends that granted a failed attempt. But C may also hang or be down, so the delay is bounded.
+ * A release returns once A and B have replied. If the process then exited, a slower C would keep the lock for
+ * a whole TTL, and so would the backends that granted a failed attempt. But C may also hang or be down, so
+ * the delay is bounded.
  */
 import type { System, Timer } from "../../protocol/time.js";
 
-/** The exit waits at least this long after the last new request or reply. That is as long as a vote may take. */
+/**
+ * The exit waits at least this long after the last new request or reply. That is as long as a vote may take.
+ */
 export const EXIT_DELAY_MS = 2_000;
 /** Ticks are counted, not read from the clock, so that a blocked process doesn't use up the server's time. */
 const TICK_MS = 250;
@@ -26,7 +29,10 @@ export class ExitDelay {
     this.#isStopped = system.refs === undefined;
   }
 
-  /** Call this after a new request or a reply. A retry doesn't count, or a dead backend would delay the exit for minutes. */
+  /**
+   * Call this after a new request or a reply. A retry doesn't count, or a dead backend would delay the exit
+   * for minutes.
+   */
   restart(): void {
     this.#waitedMs = 0;
     if (this.#timer === undefined && !this.#isStopped && this.#isPending()) this.#tickLater();

@@ -1,8 +1,10 @@
 /**
- * What a locker knows about one backend's health, as a pure state machine, like a peer's `Progress` in etcd's Raft.
+ * What a locker knows about one backend's health, as a pure state machine, like a peer's `Progress` in etcd's
+ * Raft.
  *
- * A fault starts an outage, which only ends when the backend does what it failed to do. A reply is not enough: a full
- * server rejects every lock, but answers the release that follows, and so would recover after each of its faults.
+ * A fault starts an outage, which only ends when the backend does what it failed to do. A reply is not
+ * enough: a full server rejects every lock, but answers the release that follows, and so would recover after
+ * each of its faults.
  */
 import { needsOperator, type BackendError, type BackendErrorCode } from "../../errors/errors.js";
 import { isSilence } from "../../errors/messages.js";
@@ -11,14 +13,22 @@ import { elapsedMs, type Instant } from "../../protocol/time.js";
 /** "write" is any other request that may write, such as a release. */
 export type RequestKind = "acquire" | "extend" | "write" | "read";
 
-/** What a reply shows that the backend can do. Each implies those before it. A full Redis extends locks, but grants none. */
+/**
+ * What a reply shows that the backend can do. Each implies those before it. A full Redis extends locks, but
+ * grants none.
+ */
 const ABILITIES = ["reply", "vote", "extend", "grant"] as const;
 export type Ability = (typeof ABILITIES)[number];
 
 export interface Health {
-  /** How the latest request went. Retries and waits go by this, since a backend that can't vote may still release. */
+  /**
+   * How the latest request went. Retries and waits go by this, since a backend that can't vote may still
+   * release.
+   */
   readonly contact: "none" | "replying" | "failing";
-  /** Why the backend hasn't replied since. It may only be slow to connect, which leaves `contact` as it was. */
+  /**
+   * Why the backend hasn't replied since. It may only be slow to connect, which leaves `contact` as it was.
+   */
   readonly contactFault?: BackendError | undefined;
   /** Defined from the event `backendError` until `backendRecovered`. */
   readonly outage?: Outage | undefined;
@@ -49,7 +59,10 @@ export const UNKNOWN_HEALTH: Health = { contact: "none" };
 
 /** An idle locker sends nothing, so after this long it no longer claims that an outage goes on. */
 export const MAX_FAULT_MS = 900_000;
-/** The same for a backend that missed a vote, but has replied since. It is probably back, so no alert should fire. */
+/**
+ * The same for a backend that missed a vote, but has replied since. It is probably back, so no alert should
+ * fire.
+ */
 const MAX_MISSED_VOTE_MS = 60_000;
 
 const REFUSED_WRITES: ReadonlySet<BackendErrorCode> = new Set([
@@ -71,8 +84,8 @@ export function afterFailure(health: Health, failure: Failure): Health {
   const latest = { fault, at };
   if (scope === "request") return { ...health, latest };
 
-  // After a rejected password, each request dials again. One that runs out of time during that login has learned
-  // nothing new.
+  // After a rejected password, each request dials again. One that runs out of time during that login has
+  // learned nothing new.
   const knowsCause = health.contactFault !== undefined && !isSilence(health.contactFault);
   const contactFault = knowsCause && isDialing && isSilence(fault) ? health.contactFault : fault;
   if (scope === "dial") return { ...health, contactFault, latest };
@@ -85,7 +98,10 @@ export function afterUnusedDial(health: Health, fault: BackendError): Health {
   return { ...health, contactFault: fault };
 }
 
-/** What is wrong with the backend as a whole. Undefined if nothing is, or if it replies and its fault is out of date. */
+/**
+ * What is wrong with the backend as a whole. Undefined if nothing is, or if it replies and its fault is out
+ * of date.
+ */
 export function faultOf({ contactFault, outage }: Health, now: Instant): BackendError | undefined {
   return contactFault ?? (outage !== undefined && isCurrent(outage, now) ? outage.fault : undefined);
 }
@@ -95,7 +111,8 @@ export function abilityShownBy(kind: unknown): Ability {
   switch (kind) {
     case "granted":
     case "recreated":
-    // A restart or a failover has probably ended the fault. From here on, it is the quarantine that stops the votes.
+    // A restart or a failover has probably ended the fault. From here on, it is the quarantine that stops the
+    // votes.
     case "quarantined":
       return "grant";
     case "extended":
@@ -123,7 +140,8 @@ function outageAfter({ contact, outage }: Health, failure: Failure): Outage {
 
 function abilityMissedBy({ request, fault: { code } }: Failure): Ability {
   if (request !== "read" && REFUSED_WRITES.has(code)) return request === "extend" ? "extend" : "grant";
-  // A server that a backup has locked still answers reads, and one with different settings still accepts releases.
+  // A server that a backup has locked still answers reads, and one with different settings still accepts
+  // releases.
   const isVote = request === "acquire" || request === "extend";
   return isVote || code === "BACKEND_METADATA_MISMATCH" ? "vote" : "reply";
 }

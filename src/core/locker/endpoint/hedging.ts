@@ -1,6 +1,6 @@
 /**
- * Chooses the members that an attempt defers, and times when it asks them. `vote/fan-out.ts` has the rules. For short locks on
- * three backends, hedging saves a third of all requests, and the slowest ones.
+ * Chooses the members that an attempt defers, and times when it asks them. `vote/fan-out.ts` has the rules.
+ * For short locks on three backends, hedging saves a third of all requests, and the slowest ones.
  *
  * Sources: "thrifty" operation in Paxos (Moraru, Andersen and Kaminsky, 2013), and hedged requests (Dean and
  * Barroso, "The Tail at Scale", 2013).
@@ -30,26 +30,31 @@ export interface Hedging {
   /** True if some members are deferred, among them every costly queue, and none of `queues`. */
   leavesOrderTo(queues: EndpointSet, deferred: EndpointSet): boolean;
   /**
-   * Chooses the members that an attempt need not ask yet. Returns undefined if it must ask all of them. A waiter passes the
-   * `queues` that it must ask first.
+   * Chooses the members that an attempt need not ask yet. Returns undefined if it must ask all of them. A
+   * waiter passes the `queues` that it must ask first.
    */
   defer(attempt: Hedged, deadlineMs: number, queues?: EndpointSet): Deferral | undefined;
 }
 
 /** With a higher latency than this, all backends are asked, so that the fastest ones form the quorum. */
 const NEAR_MS = 5;
-/** A member is slow if its latency exceeds twice that of the fastest by this much. Smaller differences are noise. */
+/**
+ * A member is slow if its latency exceeds twice that of the fastest by this much. Smaller differences are
+ * noise.
+ */
 const SLOWER_MS = 1;
 /** With this many requests in flight per quorum member, a higher latency may be due to our own load. */
 const BUSY_IN_FLIGHT = 64;
 const MAX_BUSY_MS = 25;
 /** The deferred members are asked after one to two times this delay. */
 const HEDGE_DELAY_MS = 10;
-/** A lock that has been won is copied to them after one to two times this delay. Most busy locks end sooner. */
+/**
+ * A lock that has been won is copied to them after one to two times this delay. Most busy locks end sooner.
+ */
 const COPY_DELAY_MS = 100;
 /**
- * Suppose A and B have granted a lock, and A fails before the copy. The holder now needs C, whose vote rivals keep taking and
- * giving back. A shorter lease than this could expire before it gets its turn there.
+ * Suppose A and B have granted a lock, and A fails before the copy. The holder now needs C, whose vote rivals
+ * keep taking and giving back. A shorter lease than this could expire before it gets its turn there.
  */
 const MIN_TTL_TO_COPY_LATER_MS = 5_000;
 /** With a shorter deadline, the deferred members couldn't reply in time. */
@@ -120,7 +125,10 @@ export function createHedging(
     return membership.allVote && membership.quorum === quorum && endpoints.every((each) => each.isVoting());
   }
 
-  /** The candidates to defer: the slow ones, and then the first ones. None, if the remaining quorum isn't near. */
+  /**
+   * The candidates to defer: the slow ones, and then the first ones. None, if the remaining quorum isn't
+   * near.
+   */
   function slowestOf(candidates: readonly Endpoint[]): EndpointSet {
     const now = system.now();
     const msOf = (endpoint: Endpoint): number => endpoint.expectedLatencyMs(now);
@@ -141,8 +149,9 @@ export function createHedging(
   }
 
   /**
-   * Suppose A and B have granted a lock, and A loses it in a restart. If no quarantine follows, because the restart guard is
-   * off or A counts as durable, only the copy on C keeps A and C from granting the key again.
+   * Suppose A and B have granted a lock, and A loses it in a restart. If no quarantine follows, because the
+   * restart guard is off or A counts as durable, only the copy on C keeps A and C from granting the key
+   * again.
    */
   function mayCopyLater(deferral: Deferral): boolean {
     const { attempt } = deferral;
@@ -184,7 +193,10 @@ function isQuarantinedOnRestart({ deployment, backend }: Endpoint): boolean {
   return deployment.restartGuard !== "off" && !backend.capabilities.durable;
 }
 
-/** Hands over each deferral after one to two times the delay. One timer serves them all: each tick makes the young ones old. */
+/**
+ * Hands over each deferral after one to two times the delay. One timer serves them all: each tick makes the
+ * young ones old.
+ */
 class DelayQueue {
   readonly #system: System;
   readonly #delayMs: number;

@@ -1,4 +1,7 @@
-/** Retries releases on one backend until it acknowledges them. A lost release would block its key for a whole TTL. */
+/**
+ * Retries releases on one backend until it acknowledges them. A lost release would block its key for a whole
+ * TTL.
+ */
 import type { BackendSession } from "../../store/backend.js";
 import type { Instant, System, Timer } from "../../protocol/time.js";
 import type { BackendError, BackendErrorCode } from "../../errors/errors.js";
@@ -56,7 +59,10 @@ export class RetryQueue {
     return false;
   }
 
-  /** Sends the delivery now, or after a delay if it has just failed. Resolves to the reply to that first try, if any. */
+  /**
+   * Sends the delivery now, or after a delay if it has just failed. Resolves to the reply to that first try,
+   * if any.
+   */
   async add(delivery: Delivery, hasFailed: boolean): Promise<unknown> {
     if (this.#closed) return;
 
@@ -122,8 +128,8 @@ export class RetryQueue {
   }
 
   #send(delivery: Delivery, onEnd?: (reply?: unknown) => void): void {
-    // Each reply starts another round. If that repeated the deliveries that are still in a slow backend's backlog, every
-    // reply would cause sixteen more requests, and the backend would never catch up.
+    // Each reply starts another round. If that repeated the deliveries that are still in a slow backend's
+    // backlog, every reply would cause sixteen more requests, and the backend would never catch up.
     if (this.#inFlight.has(delivery)) return;
     this.#inFlight.add(delivery);
 
@@ -142,8 +148,8 @@ export class RetryQueue {
         this.#delayMs = Math.min(this.#delayMs * 2, MAX_RETRY_DELAY_MS);
         if (this.#deliveries.get(id) === delivery) {
           this.#deliveries.delete(id);
-          // A key that contains other data doesn't hold our lock, so there is nothing to retry. Any other failed
-          // delivery moves to the end of the queue.
+          // A key that contains other data doesn't hold our lock, so there is nothing to retry. Any other
+          // failed delivery moves to the end of the queue.
           if (!SINGLE_KEY_FAULTS.has(fault.code)) this.#deliveries.set(id, delivery);
         }
         if (!this.isEmpty) this.#retryIn(this.#delayMs);

@@ -35,7 +35,10 @@ export class CallbackScope<Held extends CallbackLease> {
   readonly #lease: Held;
   readonly #options: ScopeOptions;
   readonly #asyncContext = currentContext();
-  /** Created on first use. Most callbacks never read their signal, which costs about as much as a lock in memory. */
+  /**
+   * Created on first use. Most callbacks never read their signal, which costs about as much as a lock in
+   * memory.
+   */
   #controller: AbortController | undefined;
   #stopFollowingLease: (() => void) | undefined;
   #timeout: TimeoutError | undefined;
@@ -49,8 +52,8 @@ export class CallbackScope<Held extends CallbackLease> {
   }
 
   /**
-   * Calls `callback`, and settles only after the callback has. A callback that exceeds the timeout has failed even if it then
-   * returns, because it may have stopped halfway.
+   * Calls `callback`, and settles only after the callback has. A callback that exceeds the timeout has failed
+   * even if it then returns, because it may have stopped halfway.
    */
   async run<T>(callback: (lease: Held) => T | Promise<T>): Promise<T> {
     const { core } = this.#lease;
@@ -63,9 +66,11 @@ export class CallbackScope<Held extends CallbackLease> {
       this.abort(
         new DOMException("the callback has failed, so the rest of its work must stop", "AbortError"),
       );
-      // Suppose an inner call with the same timeout has committed a deposit, and says so. Our own TIMEOUT would invite a retry.
+      // Suppose an inner call with the same timeout has committed a deposit, and says so. Our own TIMEOUT
+      // would invite a retry.
       if (this.#timeout === undefined || reportsCompletedWork(error)) throw error;
-      // After a timeout, Node's own APIs reject with a generic AbortError, which must not replace the real reason.
+      // After a timeout, Node's own APIs reject with a generic AbortError, which must not replace the real
+      // reason.
       throw this.#timeoutError(this.#timeout, { cause: error });
     } finally {
       cancelTimeout?.();
@@ -101,7 +106,10 @@ export class CallbackScope<Held extends CallbackLease> {
     this.#ensureController().abort(reason);
   }
 
-  /** Aborts as soon as the callback has asked for its signal. One that never does can finish, including its guarded transactions. */
+  /**
+   * Aborts as soon as the callback has asked for its signal. One that never does can finish, including its
+   * guarded transactions.
+   */
   abortOnceRead(reason: Error): void {
     if (this.#isSignalRead) this.abort(reason);
     else this.#deferredAbort ??= reason;
@@ -135,7 +143,8 @@ export class CallbackScope<Held extends CallbackLease> {
       const what = `timed out after ${formatMs(timeoutMs)}`;
       this.#timeout = new TimeoutError({ key, timeoutMs }, { what });
       onTimeout?.(this.#timeout);
-      // If the callback hangs and ignores its signal, its call never rejects, and this is the only sign of trouble.
+      // If the callback hangs and ignores its signal, its call never rejects, and this is the only sign of
+      // trouble.
       const message = `the callback of ${formatValue(key)} ${what}, and has been asked to stop; its call waits until it does`;
       reporter.warn({ code: "LONG_HOLD", message, key });
       this.abort(this.#timeout);

@@ -1,4 +1,7 @@
-/** A lock that has no holder. It lasts until its TTL ends, or until a process that knows its owner releases it. */
+/**
+ * A lock that has no holder. It lasts until its TTL ends, or until a process that knows its owner releases
+ * it.
+ */
 import { renewalAllowanceMs } from "../../protocol/deadlines.js";
 import { ClosedError, InvalidOptionError } from "../../errors/errors.js";
 import { checkKey } from "../../options/keys.js";
@@ -23,10 +26,15 @@ export interface DetachedLock {
 const VERSION = "ql1";
 /** An owner, as `AcquireRequest` describes it, and a key. */
 const PAYLOAD = /^([!-{}~]{1,235}) (.+)$/s;
-/** A member that has lost its data accepts the lock again after the time of one attempt (`mayRestoreLocks`). */
+/**
+ * A member that has lost its data accepts the lock again after the time of one attempt (`mayRestoreLocks`).
+ */
 const PATIENCE_IN_ATTEMPTS = 1.5;
 
-/** The checksum makes a damaged string an error. It would otherwise look like a lock that was already released. */
+/**
+ * The checksum makes a damaged string an error. It would otherwise look like a lock that was already
+ * released.
+ */
 export function formatDetached({ key, owner }: DetachedLock): string {
   const payload = Buffer.from(`${owner} ${key}`).toString("base64url");
   return `${VERSION}.${payload}.${shortHash(payload)}`;
@@ -53,8 +61,8 @@ export function parseDetached(text: unknown): DetachedLock {
 /**
  * Puts a lock on every member that responds, and resolves to the outcome of the last confirmation.
  *
- * Hedging may have left the lock on A and B only, and nobody will heal it once it is detached. If B then lost its
- * data, B and C would grant the key again.
+ * Hedging may have left the lock on A and B only, and nobody will heal it once it is detached. If B then lost
+ * its data, B and C would grant the key again.
  */
 export async function confirmEverywhere(
   { core, remainingMs }: { readonly core: LockerCore; readonly remainingMs: number },

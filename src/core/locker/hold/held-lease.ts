@@ -1,6 +1,6 @@
 /**
- * The lease on a lock that was won. It is held until it is released or lost, and never held again after that. It checks the
- * clock on every use, so it expires without any help from the backends.
+ * The lease on a lock that was won. It is held until it is released or lost, and never held again after that.
+ * It checks the clock on every use, so it expires without any help from the backends.
  *
  * A lease ends in one of three ways:
  *
@@ -8,8 +8,8 @@
  * - `detach` and `abandon` leave them on the backends. The state is "released" all the same.
  * - `lose` leaves them too, and aborts the signal, because the holder didn't ask for the end.
  *
- * Its parts keep the expiry (`lease-expiry.ts`), schedule its renewals (`lease-renewal.ts`) and report what happens to it
- * (`lease-reporter.ts`).
+ * Its parts keep the expiry (`lease-expiry.ts`), schedule its renewals (`lease-renewal.ts`) and report what
+ * happens to it (`lease-reporter.ts`).
  */
 import { inspect, type InspectOptions } from "node:util";
 import { currentContext, type AsyncContext } from "../../runtime/async-context.js";
@@ -56,7 +56,10 @@ export interface LeaseContext {
   readonly renewalWorker: RenewalWorker | undefined;
   /** The number of releases in flight. */
   releasing: number;
-  /** Called once, before any listener learns of the end. `wasBlocked` means that a blocked event loop has cost the lease. */
+  /**
+   * Called once, before any listener learns of the end. `wasBlocked` means that a blocked event loop has cost
+   * the lease.
+   */
   onEnding(lease: HeldLease, wasBlocked: boolean): void;
 }
 
@@ -105,7 +108,9 @@ export class HeldLease implements Lease, Extendable {
     return this.#context.core;
   }
 
-  /** The async context of the call that acquired the lease. Its events, logs and abort listeners run there. */
+  /**
+   * The async context of the call that acquired the lease. Its events, logs and abort listeners run there.
+   */
   get asyncContext(): AsyncContext {
     return this.#asyncContext;
   }
@@ -294,8 +299,8 @@ export class HeldLease implements Lease, Extendable {
 
   release(): Promise<ReleaseOutcome> {
     const released = this.releaseInBatch();
-    // The application may block the event loop next, without awaiting the release. A quiet lease is released by our own
-    // code, so its request can wait for a batch.
+    // The application may block the event loop next, without awaiting the release. A quiet lease is released
+    // by our own code, so its request can wait for a batch.
     if (!this.reporter.isQuiet) this.#system.turn?.sendNow();
     return released;
   }
@@ -313,8 +318,8 @@ export class HeldLease implements Lease, Extendable {
   }
 
   /**
-   * Releases a lease that no caller has received. It doesn't wait for an extension in flight, because the locker may
-   * be about to close. If that extension recreates a lock, its reply causes another release.
+   * Releases a lease that no caller has received. It doesn't wait for an extension in flight, because the
+   * locker may be about to close. If that extension recreates a lock, its reply causes another release.
    */
   discard(): void {
     this.#releasing ??= this.#releaseOnce(undefined);
@@ -363,7 +368,9 @@ export class HeldLease implements Lease, Extendable {
     return formatDetached(this.#locks);
   }
 
-  /** Ends the lease, but leaves its locks on the backends until they expire. A later `release` sends nothing. */
+  /**
+   * Ends the lease, but leaves its locks on the backends until they expire. A later `release` sends nothing.
+   */
   abandon(): void {
     if (this.#state === "held") {
       this.#end("released");
@@ -387,8 +394,9 @@ export class HeldLease implements Lease, Extendable {
   }
 
   /**
-   * True if the lock lasts as long as the caller has asked for, although the lease ends now. Throttles leave their locks to
-   * expire all day, so that is no cause for alarm. If work did outlast the lock, its release warns.
+   * True if the lock lasts as long as the caller has asked for, although the lease ends now. Throttles leave
+   * their locks to expire all day, so that is no cause for alarm. If work did outlast the lock, its release
+   * warns.
    */
   endsAsPlanned(reason: LossReason): boolean {
     const { keepsAlive, ttlEndsAt } = this.#renewal;
@@ -425,7 +433,10 @@ export class HeldLease implements Lease, Extendable {
     return this.#signal;
   }
 
-  /** Aborts `controller` when the lease is lost, or at once if it has been. Returns a function that cancels this. */
+  /**
+   * Aborts `controller` when the lease is lost, or at once if it has been. Returns a function that cancels
+   * this.
+   */
   abortOnLoss(controller: AbortController): () => void {
     this.#readClock();
     if (isLost(this.#state)) controller.abort(this.#lossError(this.#state));

@@ -1,4 +1,7 @@
-/** The leases of one locker. It creates them from won attempts, reports them, and ends them when the locker closes. */
+/**
+ * The leases of one locker. It creates them from won attempts, reports them, and ends them when the locker
+ * closes.
+ */
 import type { Instant } from "../../protocol/time.js";
 import { ClosedError, type LocalLease } from "../../errors/errors.js";
 import { CALLERS } from "../../options/caller-kinds.js";
@@ -15,7 +18,10 @@ import { HoldWarnings } from "./hold-warnings.js";
 
 /** The deadline for releasing a lock that was won while the locker was closing. */
 const RELEASE_WITHIN_MS = 1_000;
-/** With more leases than this, `localLease` and `heldKeys` find nothing. An index would slow down every acquire. */
+/**
+ * With more leases than this, `localLease` and `heldKeys` find nothing. An index would slow down every
+ * acquire.
+ */
 const MAX_SEARCHED = 1_000;
 
 export class HeldLeases implements LeaseContext {
@@ -23,7 +29,9 @@ export class HeldLeases implements LeaseContext {
   readonly renewer: Renewer<HeldLease>;
   releasing = 0;
   readonly renewalWorker: RenewalWorker | undefined;
-  /** The number of held leases that are part of a recipe, and so have no events, logs or metrics of their own. */
+  /**
+   * The number of held leases that are part of a recipe, and so have no events, logs or metrics of their own.
+   */
   #quiet = 0;
   readonly #onLease: () => void;
 
@@ -55,9 +63,13 @@ export class HeldLeases implements LeaseContext {
     if (lease.reporter.isQuiet) this.#quiet--;
   }
 
-  /** True if any lease is valid. After a stall or a suspend, the renewer may still list leases that have expired. */
+  /**
+   * True if any lease is valid. After a stall or a suspend, the renewer may still list leases that have
+   * expired.
+   */
   hasValid(): boolean {
-    // Not `remainingMs`, which ends a lease that has expired. Explaining that loss asks this question again, without end.
+    // Not `remainingMs`, which ends a lease that has expired. Explaining that loss asks this question again,
+    // without end.
     const now = this.core.system.nowIncludingSuspend();
     for (const { validUntil } of this.renewer.each()) if (now < validUntil) return true;
     return false;
@@ -87,8 +99,8 @@ export class HeldLeases implements LeaseContext {
   }
 
   /**
-   * Warns if the renewal worker won't be able to protect this lease. Call this before the first request. Node only
-   * prints a warning in a later tick, and once the lock is won, the callback may block before that.
+   * Warns if the renewal worker won't be able to protect this lease. Call this before the first request. Node
+   * only prints a warning in a later tick, and once the lock is won, the callback may block before that.
    */
   prepare(key: string, options: ResolvedAcquire): void {
     this.#workerFor(options)?.check?.(this.core, { key, ttlMs: options.ttlMs });
@@ -100,7 +112,10 @@ export class HeldLeases implements LeaseContext {
       : undefined;
   }
 
-  /** Turns a won attempt into a lease. Throws `CLOSED` if the locker began to close in the same tick as the win. */
+  /**
+   * Turns a won attempt into a lease. Throws `CLOSED` if the locker began to close in the same tick as the
+   * win.
+   */
   hold(acquired: Acquired, options: ResolvedAcquire): HeldLease {
     const { core } = this;
     const { grant } = acquired;

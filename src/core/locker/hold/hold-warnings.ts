@@ -1,6 +1,6 @@
 /**
- * The problems with the leases of one call that the call can't report by rejecting, mostly because `acquire` has long
- * resolved. Each warning is given once, however many keys the call has locked.
+ * The problems with the leases of one call that the call can't report by rejecting, mostly because `acquire`
+ * has long resolved. Each warning is given once, however many keys the call has locked.
  */
 import { formatValue, type LossReason } from "../../errors/errors.js";
 import { CALLERS } from "../../options/caller-kinds.js";
@@ -33,7 +33,9 @@ export class HoldWarnings {
     this.#reporter.warnOnce({ code: "LONG_HOLD", message, key });
   }
 
-  /** An expiry alone may be intended. A release after it shows that the work took longer than the lock lasted. */
+  /**
+   * An expiry alone may be intended. A release after it shows that the work took longer than the lock lasted.
+   */
   onReleasedAfterLoss(key: string, reason: LossReason): void {
     // A callback's call rejects with `LEASE_LOST` instead.
     if (!this.#isManual) return;

@@ -1,6 +1,6 @@
 /**
- * How our other entry points reach into a locker. The symbol is registered, because an application may import its locker as
- * an ES module, and require the others.
+ * How our other entry points reach into a locker. The symbol is registered, because an application may import
+ * its locker as an ES module, and require the others.
  */
 import { InvalidOptionError } from "../../errors/errors.js";
 import type { ResolvedAcquire } from "../../options/calls.js";

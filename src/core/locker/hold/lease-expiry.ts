@@ -1,6 +1,6 @@
 /**
- * When a lease expires. The main thread moves the expiry after each of its extensions. So does the renewal worker while that
- * thread is blocked, if the lease is shared with it (`lease-table.ts`).
+ * When a lease expires. The main thread moves the expiry after each of its extensions. So does the renewal
+ * worker while that thread is blocked, if the lease is shared with it (`lease-table.ts`).
  */
 import { after, elapsedMs, latest, type Instant } from "../../protocol/time.js";
 import { lossInstant, validityMs } from "../../protocol/validity.js";
@@ -80,8 +80,8 @@ export class LeaseExpiry {
     this.#shared.leave();
 
     if (this.heldMs() >= BLOCKED_MS) {
-      // The lease is old enough for the worker to have seen this thread blocked. It may then have created the lock on any
-      // backend, so the release must go to all of them.
+      // The lease is old enough for the worker to have seen this thread blocked. It may then have created the
+      // lock on any backend, so the release must go to all of them.
       this.#locks.untouched = NO_ENDPOINTS;
       this.#formerShare = this.#shared;
     }
@@ -89,8 +89,9 @@ export class LeaseExpiry {
   }
 
   /**
-   * Call this before an extension, with the TTL that was shared. Locks that only the worker has extended would otherwise seem
-   * to have expired on the backends, and the extension would recreate them even if an operator had force-released them.
+   * Call this before an extension, with the TTL that was shared. Locks that only the worker has extended
+   * would otherwise seem to have expired on the backends, and the extension would recreate them even if an
+   * operator had force-released them.
    */
   recordWorkerExtensions(ttlMs: number): void {
     if (!this.isRenewedByWorker) return;

@@ -1,15 +1,18 @@
 /**
- * What the renewer does for one lease. It either keeps the lease alive, confirms a long lock, or only watches for the expiry.
+ * What the renewer does for one lease. It either keeps the lease alive, confirms a long lock, or only watches
+ * for the expiry.
  *
- * The lease on a long lock, whose TTL exceeds `maxValidityMs`, would expire before the lock does. So even without
- * `keepAlive` it is confirmed in the background, by extensions to what is left of the TTL.
+ * The lease on a long lock, whose TTL exceeds `maxValidityMs`, would expire before the lock does. So even
+ * without `keepAlive` it is confirmed in the background, by extensions to what is left of the TTL.
  */
 import { after, elapsedMs, latest, type Instant } from "../../protocol/time.js";
 import { trustedTtlMs, validityMs, type ClockBounds } from "../../protocol/validity.js";
 import type { LeaseExpiry } from "./lease-expiry.js";
 import type { Extendable, Renewal, Renewer } from "./renewer.js";
 
-/** In place of a TTL: confirms a lock without prolonging it. The number is computed when the request is sent. */
+/**
+ * In place of a TTL: confirms a lock without prolonging it. The number is computed when the request is sent.
+ */
 export const REST_OF_TTL: number = Infinity;
 
 export class LeaseRenewal<Lease extends Extendable> {
@@ -53,7 +56,10 @@ export class LeaseRenewal<Lease extends Extendable> {
 
   // Long locks
 
-  /** Starts the confirmations after an extension to a long TTL, and stops them once the validity covers the rest. */
+  /**
+   * Starts the confirmations after an extension to a long TTL, and stops them once the validity covers the
+   * rest.
+   */
   onExtended(sentAt: Instant, ttlMs: number): void {
     const trustedMs = trustedTtlMs(ttlMs, this.#clockBounds);
     if (this.#ttlEndsAt === undefined && trustedMs === ttlMs) return;

@@ -1,4 +1,7 @@
-/** The events, metrics and warnings of one lease. Those after "acquired" run in the async context of the call that acquired it. */
+/**
+ * The events, metrics and warnings of one lease. Those after "acquired" run in the async context of the call
+ * that acquired it.
+ */
 import type { AsyncContext } from "../../runtime/async-context.js";
 import type { LossReason, VoteReport } from "../../errors/errors.js";
 import type { ResolvedAcquire } from "../../options/calls.js";
@@ -36,7 +39,10 @@ export class LeaseReporter {
     this.#unannounced = { acquired, ttlMs };
   }
 
-  /** A lease that is part of a recipe, such as the gate of a semaphore, has no events, logs or metrics unless it is announced. */
+  /**
+   * A lease that is part of a recipe, such as the gate of a semaphore, has no events, logs or metrics unless
+   * it is announced.
+   */
   get isQuiet(): boolean {
     return this.#unannounced !== undefined;
   }
@@ -84,7 +90,9 @@ export class LeaseReporter {
     this.#notifyEnded("released");
   }
 
-  /** The backends have answered the release. If the lease was lost before, its end has already been reported. */
+  /**
+   * The backends have answered the release. If the lease was lost before, its end has already been reported.
+   */
   onReleased(outcome: ReleaseOutcome, { wasLost }: { readonly wasLost: boolean }): void {
     this.#emit("released", () => this.event({ outcome, heldMs: this.#expiry.heldMs() }));
     if (wasLost) return;

@@ -1,8 +1,9 @@
 /**
  * Renews the leases of one locker, and notices when they expire.
  *
- * Timers stand still while the host is suspended, so none of them runs for long. A tick looks at the clock four times a
- * second, and starts timers for the leases that are due before the next tick. Most leases end before they get one.
+ * Timers stand still while the host is suspended, so none of them runs for long. A tick looks at the clock
+ * four times a second, and starts timers for the leases that are due before the next tick. Most leases end
+ * before they get one.
  */
 import { after, elapsedMs, type Instant, type System, type Timer } from "../../protocol/time.js";
 import { renewalDelayMs } from "../../protocol/renewal-delay.js";
@@ -32,7 +33,10 @@ export interface Renewal<Lease extends Extendable = Extendable> {
 }
 
 const TICK_MS = 250;
-/** More would time out in the backlog of a slow backend. Fewer would limit the number of leases on a distant one. */
+/**
+ * More would time out in the backlog of a slow backend. Fewer would limit the number of leases on a distant
+ * one.
+ */
 export const MAX_UNANSWERED = 2_000;
 /** Due times are rounded down to buckets of at most this width, so that extensions can be batched. */
 const MAX_BUCKET_MS = 32;

@@ -9,8 +9,9 @@ export interface RunUnderOptions extends ScopeOptions {
 }
 
 /**
- * Runs `callback` in a {@link CallbackScope}, and then releases the lease. Settles only after the callback has: with its result, with
- * its own error, with `TIMEOUT`, or with `LEASE_LOST` if the lease was lost in the meantime.
+ * Runs `callback` in a {@link CallbackScope}, and then releases the lease. Settles only after the callback
+ * has: with its result, with its own error, with `TIMEOUT`, or with `LEASE_LOST` if the lease was lost in the
+ * meantime.
  */
 export async function runUnder<T, Held extends CallbackLease>(
   lease: Held,
@@ -29,8 +30,9 @@ export async function runUnder<T, Held extends CallbackLease>(
 }
 
 /**
- * Call this as soon as a callback has returned. Throws `LEASE_LOST` if its lease was lost first: the callback's signal has then aborted,
- * so it may have stopped halfway. Releasing its own lease doesn't abort a callback's signal.
+ * Call this as soon as a callback has returned. Throws `LEASE_LOST` if its lease was lost first: the
+ * callback's signal has then aborted, so it may have stopped halfway. Releasing its own lease doesn't abort a
+ * callback's signal.
  */
 export function resultIfHeld<T>(
   lease: Pick<Lease, "assertHeld">,

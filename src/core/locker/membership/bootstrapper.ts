@@ -1,17 +1,19 @@
 /**
  * Bootstraps a deployment: writes the initial membership to backends that are all empty.
  *
- * New servers look exactly like servers that have lost their data. Suppose A, B and C all restart while a client holds
- * a lease. If a new client bootstrapped them at once, it would get the same lock. So a bootstrap has three steps:
+ * New servers look exactly like servers that have lost their data. Suppose A, B and C all restart while a
+ * client holds a lease. If a new client bootstrapped them at once, it would get the same lock. So a bootstrap
+ * has three steps:
  *
  * 1. Pause. Meanwhile a lease holder's heartbeat finds the empty servers and installs its membership on them.
  * 2. Ask again, and stop unless all of them are still empty.
- * 3. Write the initial membership to each server, unless that server has restarted since step 2. The membership only
- *    grants locks once all servers store it (`quorumOf`), which shows that they were all empty at the same time.
+ * 3. Write the initial membership to each server, unless that server has restarted since step 2. The
+ *    membership only grants locks once all servers store it (`quorumOf`), which shows that they were all
+ *    empty at the same time.
  *
- * A holder that is frozen or cut off can't use the pause. So step 3 only ends the servers' quarantines if none of them
- * has just restarted (`mayHaveJustRestarted`). Otherwise they all wait until the latest quarantine has run out: the
- * startup wait.
+ * A holder that is frozen or cut off can't use the pause. So step 3 only ends the servers' quarantines if
+ * none of them has just restarted (`mayHaveJustRestarted`). Otherwise they all wait until the latest
+ * quarantine has run out: the startup wait.
  */
 import type { StartupWait } from "../../errors/details.js";
 import type { BackendSession, StatusReply } from "../../store/backend.js";
@@ -33,7 +35,9 @@ import { orTimeout, sleep } from "../time/interruption.js";
 import type { LockerParts } from "./parts.js";
 import type { MembershipView } from "./view.js";
 
-/** The requests that a bootstrap sends through the `MembershipTracker`, so that their replies update the view. */
+/**
+ * The requests that a bootstrap sends through the `MembershipTracker`, so that their replies update the view.
+ */
 export interface MembershipRequests {
   ask(
     endpoint: Endpoint,
@@ -48,7 +52,9 @@ export class Bootstrapper {
   readonly #view: MembershipView;
   readonly #requests: MembershipRequests;
   readonly #pauseMs: number;
-  /** Under "strict", clients wait for a whole quarantine instead of the pause, so only an operator serves it. */
+  /**
+   * Under "strict", clients wait for a whole quarantine instead of the pause, so only an operator serves it.
+   */
   readonly #operatorPauseMs: number;
   /** Shared by concurrent callers. */
   #running: Promise<unknown> | undefined;
@@ -67,7 +73,10 @@ export class Bootstrapper {
     this.#operatorPauseMs = isStrict ? pauseMs : 0;
   }
 
-  /** True if no deployment is known, or only the pause stands in the way, and no quarantine has to run out first. */
+  /**
+   * True if no deployment is known, or only the pause stands in the way, and no quarantine has to run out
+   * first.
+   */
   get mayBootstrap(): boolean {
     const hasNoDeployment = this.#view.quorumConfig.membership === undefined || this.#view.awaitsPause;
     return hasNoDeployment && !this.#hasBindingQuarantine;
@@ -77,8 +86,8 @@ export class Bootstrapper {
     const { restartGuard } = this.#parts.resolved.deployment;
     return this.#parts.endpoints.some(({ quarantine, identity, index }) => {
       if (quarantine === undefined) return false;
-      // Suppose a bootstrap has reached A and B, which now wait, and its write to C was lost. If nobody could finish it until
-      // the wait was over, and C crashed in the meantime, A and B would never grant a lock.
+      // Suppose a bootstrap has reached A and B, which now wait, and its write to C was lost. If nobody could
+      // finish it until the wait was over, and C crashed in the meantime, A and B would never grant a lock.
       const isUnfinished = this.#hasJoinedBootstrap(index);
       return isQuarantineBinding(restartGuard, isUnfinished ? undefined : identity?.membership);
     });
@@ -90,8 +99,9 @@ export class Bootstrapper {
   }
 
   /**
-   * How long ago the startup wait of an unfinished bootstrap began. Infinity if there is none. Any client may finish such a
-   * bootstrap by repairing a spare, and may overtake the write that would have made the spare wait.
+   * How long ago the startup wait of an unfinished bootstrap began. Infinity if there is none. Any client may
+   * finish such a bootstrap by repairing a spare, and may overtake the write that would have made the spare
+   * wait.
    */
   unfinishedWaitAgeMs(): number {
     return this.#quarantineAgeMs(({ index }) => this.#hasJoinedBootstrap(index));
@@ -128,8 +138,8 @@ export class Bootstrapper {
   }
 
   /**
-   * Waits out the pause of any empty servers, and bootstraps them if all are empty. Resolves when another attempt is
-   * worthwhile. Returns undefined if there is nothing to wait for or to write.
+   * Waits out the pause of any empty servers, and bootstraps them if all are empty. Resolves when another
+   * attempt is worthwhile. Returns undefined if there is nothing to wait for or to write.
    */
   start(isOperator: boolean): Promise<unknown> | undefined {
     const mustPause = this.#pauseMs > 0 && this.#view.awaitsPause;
@@ -150,8 +160,8 @@ export class Bootstrapper {
       const pauseMs = this.#pauseLeftMs();
       if (pauseMs > 0) await sleep(system, pauseMs, closing);
 
-      // Suppose a lease holder has repaired A during the pause. If we went on to bootstrap B and C, neither membership
-      // would have a quorum.
+      // Suppose a lease holder has repaired A during the pause. If we went on to bootstrap B and C, neither
+      // membership would have a quorum.
       const answered = await orTimeout(system, deadlineMs, this.#askAgain());
       if (closing.interrupted() || answered?.every(Boolean) !== true) return;
     } while (this.#pauseLeftMs() > 0);
@@ -159,8 +169,8 @@ export class Bootstrapper {
     const membership = this.#initialMembership(isOperator);
     if (membership === undefined) return;
 
-    // The membership is written now, while all servers respond, even if they have to wait. If that were left until after
-    // the wait, one server that had died meanwhile would keep the others from ever starting.
+    // The membership is written now, while all servers respond, even if they have to wait. If that were left
+    // until after the wait, one server that had died meanwhile would keep the others from ever starting.
     const mustWait = !isOperator && this.#hasJustRestarted;
     const written = Promise.all(
       endpoints.map((endpoint) => this.#writeTo(endpoint, membership, { mustWait, isOperator })),
@@ -180,12 +190,14 @@ export class Bootstrapper {
   }
 
   /**
-   * The membership to write, if this locker may write one: all servers are empty, or some already store it because a
-   * bootstrap is under way or was interrupted. Under "strict", only an operator may end a quarantine.
+   * The membership to write, if this locker may write one: all servers are empty, or some already store it
+   * because a bootstrap is under way or was interrupted. Under "strict", only an operator may end a
+   * quarantine.
    *
-   * The deployment id is a hash of the servers' incarnations. So clients that start at the same time write the same
-   * membership, instead of each taking some of the servers. And if a server has restarted since an interrupted
-   * bootstrap, the ids differ, because the servers are no longer known to have been empty at the same time.
+   * The deployment id is a hash of the servers' incarnations. So clients that start at the same time write
+   * the same membership, instead of each taking some of the servers. And if a server has restarted since an
+   * interrupted bootstrap, the ids differ, because the servers are no longer known to have been empty at the
+   * same time.
    */
   #initialMembership(isOperator: boolean): Membership | undefined {
     const { membership: current } = this.#view.quorumConfig;

@@ -17,7 +17,10 @@ export interface LockerParts {
   readonly endpoints: readonly Endpoint[];
   readonly quorum: number;
   readonly clockBounds: ClockBounds;
-  /** The longest time that an attempt may take from its first request to its win, unless `lateVoteMs` is longer. */
+  /**
+   * The longest time that an attempt may take from its first request to its win, unless `lateVoteMs` is
+   * longer.
+   */
   readonly maxAttemptMs: number;
   /** See `protocol/deadlines.ts`. */
   readonly lateVoteMs: (ttlMs: number, isRenewed: boolean) => number;

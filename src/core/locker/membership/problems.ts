@@ -1,4 +1,6 @@
-/** Errors and warnings about the membership: why a locker can't get any lock, or why a backend has no vote. */
+/**
+ * Errors and warnings about the membership: why a locker can't get any lock, or why a backend has no vote.
+ */
 import {
   BackendError,
   DeploymentMismatchError,
@@ -29,7 +31,8 @@ export function problemOf(
   const mismatch = mismatches.size === 0 ? undefined : mismatchThatCounts(endpoints, view, mismatches);
   if (mismatch !== undefined) return mismatch;
 
-  // A duplicate has no vote, so locks would stay safe. But its user would count on redundancy that doesn't exist.
+  // A duplicate has no vote, so locks would stay safe. But its user would count on redundancy that doesn't
+  // exist.
   for (const { backend, duplicateOf } of endpoints) {
     if (duplicateOf !== undefined) {
       return new SameBackendError([duplicateOf.backend.name, backend.name], "the same server");
@@ -47,8 +50,8 @@ export function problemOf(
 /**
  * The error for a client whose settings differ from those that the servers store.
  *
- * One stray server doesn't count, or a single misconfigured client could keep all others from starting. The exception is
- * when no other server has reported a membership, because that server is then our only evidence.
+ * One stray server doesn't count, or a single misconfigured client could keep all others from starting. The
+ * exception is when no other server has reported a membership, because that server is then our only evidence.
  */
 export function settingsMismatchOf(
   endpoints: readonly Endpoint[],
@@ -98,8 +101,8 @@ export function membershipHint(
 }
 
 /**
- * A backend with different settings merely counts as failed, as long as the others can form a quorum. Otherwise one
- * misconfigured client that reaches a restarted server first could stop the whole deployment.
+ * A backend with different settings merely counts as failed, as long as the others can form a quorum.
+ * Otherwise one misconfigured client that reaches a restarted server first could stop the whole deployment.
  */
 function mismatchThatCounts(
   endpoints: readonly Endpoint[],
@@ -110,8 +113,8 @@ function mismatchThatCounts(
   const usable = endpoints.filter(
     (endpoint) => isSpare[endpoint.index] !== true && !mismatches.has(endpoint),
   ).length;
-  // Suppose A is in use with different settings, and B and C are empty. We must not treat B and C as a new deployment,
-  // because its locks and those of A's clients wouldn't exclude each other.
+  // Suppose A is in use with different settings, and B and C are empty. We must not treat B and C as a new
+  // deployment, because its locks and those of A's clients wouldn't exclude each other.
   const areOthersNew =
     membership === undefined &&
     endpoints.every((endpoint) => mismatches.has(endpoint) || view.hasAnswered(endpoint.index));
@@ -159,7 +162,9 @@ function tooFewListed(listed: number, endpoints: readonly Endpoint[], view: Memb
     : `${counts}. It finds ${formatList(empty)} empty, so first ${COMPARE_NAMESPACES}. If they match, ${remedy}`;
 }
 
-/** The remedy when no reachable member stores the membership. The quarantine lets any earlier locks expire. */
+/**
+ * The remedy when no reachable member stores the membership. The quarantine lets any earlier locks expire.
+ */
 export function bootstrapAgain(endpoints: readonly Endpoint[]): string {
   return endpoints.every(canQuarantine)
     ? "run quorum-lock quarantine on each remaining backend, listing only those backends, and restart the clients"
@@ -263,7 +268,10 @@ export function listMismatchText(endpoints: readonly Endpoint[], view: Membershi
   );
 }
 
-/** The error for an attempt that could have had a quorum, but for backends that are in use with different settings. */
+/**
+ * The error for an attempt that could have had a quorum, but for backends that are in use with different
+ * settings.
+ */
 export function mismatchAmong(
   votes: readonly VoteReport[],
   quorum: number,

@@ -1,10 +1,11 @@
 /**
- * Tracks the membership for one locker. Every reply from a backend says which server sent it and which membership that
- * server stores. The tracker feeds this into the view (`view.ts`), decides whether the reply counts as a vote, and
- * repairs members that have lost the membership. `bootstrapper.ts` handles backends that are all empty.
+ * Tracks the membership for one locker. Every reply from a backend says which server sent it and which
+ * membership that server stores. The tracker feeds this into the view (`view.ts`), decides whether the reply
+ * counts as a vote, and repairs members that have lost the membership. `bootstrapper.ts` handles backends
+ * that are all empty.
  *
- * The methods are grouped by their side effects: those that only read, those that update the view, and those that also
- * send requests.
+ * The methods are grouped by their side effects: those that only read, those that update the view, and those
+ * that also send requests.
  */
 import { LEAVE_CACHE } from "../../errors/remedies.js";
 import { isAfterEviction } from "../../protocol/metadata.js";
@@ -47,13 +48,18 @@ type IdentifiedReply = { readonly kind: string; readonly identity: BackendIdenti
 
 export class MembershipTracker implements MembershipRequests {
   readonly view: MembershipView;
-  /** Called when a member that has lost data stores the membership again, once for each of its incarnations. */
+  /**
+   * Called when a member that has lost data stores the membership again, once for each of its incarnations.
+   */
   onRejoin: (() => void) | undefined;
   readonly #parts: LockerParts;
   readonly #bootstrapper: Bootstrapper;
   /** How long a member's confirmation of the membership is trusted. */
   readonly #confirmationMs: number;
-  /** How long a repair may look for the member elsewhere. A holder must finish it well within the bootstrap pause. */
+  /**
+   * How long a repair may look for the member elsewhere. A holder must finish it well within the bootstrap
+   * pause.
+   */
   readonly #searchMs: number;
   /** The endpoints whose metadata record was written by clients with different settings. */
   readonly #mismatches = new Map<Endpoint, BackendError>();
@@ -62,7 +68,9 @@ export class MembershipTracker implements MembershipRequests {
   readonly #notAMemberFaults = new Map<Endpoint, BackendError>();
   /** The incarnation of each endpoint whose quarantine was last reported. */
   readonly #reportedQuarantines = new Map<Endpoint, string>();
-  /** The backends whose fault or quarantine has been reported, and how long each must work before we say so. */
+  /**
+   * The backends whose fault or quarantine has been reported, and how long each must work before we say so.
+   */
   readonly #reportedOut = new Map<string, number>();
   /** The incarnation of each endpoint that last rejoined. */
   readonly #rejoined = new Map<Endpoint, string>();
@@ -81,7 +89,8 @@ export class MembershipTracker implements MembershipRequests {
     this.#confirmationMs = confirmationMs(resolved.deployment);
     this.#searchMs = this.#confirmationMs / 5;
     parts.reporter.on("backendError", ({ backend }) => {
-      // A backend that fails again soon after its recovery is flapping, and stays "failed" until that is over.
+      // A backend that fails again soon after its recovery is flapping, and stays "failed" until that is
+      // over.
       const steadyMs = parts.reporter.isNews(`out ${backend}`) ? STEADY_MS : SAME_TROUBLE_MS;
       if (!this.#reportedOut.has(backend)) this.#reportedOut.set(backend, steadyMs);
     });
@@ -132,14 +141,19 @@ export class MembershipTracker implements MembershipRequests {
     return this.view.quorumConfig.isSpare[index] !== true;
   }
 
-  /** True if the endpoint's latest reply only counts towards the majority of the list. That includes a twin's. */
+  /**
+   * True if the endpoint's latest reply only counts towards the majority of the list. That includes a twin's.
+   */
   isSpare({ index, duplicateOf }: Endpoint): boolean {
     // Nearly every reply ends here.
     if (has(this.view.voters, index) || duplicateOf !== undefined) return false;
     return !this.view.isMember(index) || this.view.isTwin(index);
   }
 
-  /** The endpoints that are members, without duplicates. Unlike `view.voters`, it includes those that have lost data. */
+  /**
+   * The endpoints that are members, without duplicates. Unlike `view.voters`, it includes those that have
+   * lost data.
+   */
   listedMembers(): readonly Endpoint[] {
     return this.#parts.endpoints.filter(
       ({ index, duplicateOf }) =>
@@ -156,7 +170,8 @@ export class MembershipTracker implements MembershipRequests {
   /** Why a reply doesn't count as a vote, given what is known now. Undefined if it counts. */
   refusalOf(endpoint: Endpoint, reply: IdentifiedReply): BackendError | undefined {
     if (endpoint.duplicateOf !== undefined) return sameServer(endpoint, endpoint.duplicateOf);
-    // A quarantined reply grants nothing, so it needs no membership, and it explains a failure better than a fault.
+    // A quarantined reply grants nothing, so it needs no membership, and it explains a failure better than a
+    // fault.
     if (isQuarantined(reply) || has(this.view.voters, endpoint.index)) return undefined;
     if (this.view.isTwin(endpoint.index)) return twin(endpoint);
 
@@ -166,8 +181,8 @@ export class MembershipTracker implements MembershipRequests {
   }
 
   /**
-   * True if an attempt that already has its quorum should wait for this endpoint too, because a client with a stale
-   * list may hold the key there (`vote/split-brain-check.ts`).
+   * True if an attempt that already has its quorum should wait for this endpoint too, because a client with a
+   * stale list may hold the key there (`vote/split-brain-check.ts`).
    */
   isAwaited(endpoint: Endpoint, now: Instant): boolean {
     if (!this.mayBeMember(endpoint)) return false;
@@ -175,11 +190,11 @@ export class MembershipTracker implements MembershipRequests {
   }
 
   /**
-   * True if the endpoint's next reply will come over a connection that is newer than all we know about its server, which may
-   * have restarted. That includes a connection that has yet to be opened.
+   * True if the endpoint's next reply will come over a connection that is newer than all we know about its
+   * server, which may have restarted. That includes a connection that has yet to be opened.
    *
-   * A fault counts as news of the server too, for as long as a confirmation would. Otherwise a server that is down would
-   * make every lock wait for the next dial.
+   * A fault counts as news of the server too, for as long as a confirmation would. Otherwise a server that is
+   * down would make every lock wait for the next dial.
    */
   needsFirstReply(endpoint: Endpoint, now: Instant): boolean {
     const { connectedForMs, isConnected, index } = endpoint;
@@ -187,7 +202,10 @@ export class MembershipTracker implements MembershipRequests {
     return !isConnected || connectedForMs < this.view.replyAgeMs(index, now);
   }
 
-  /** The error that keeps this locker from getting any lock, going by the latest replies. Retrying won't fix it. */
+  /**
+   * The error that keeps this locker from getting any lock, going by the latest replies. Retrying won't fix
+   * it.
+   */
   problem(): QuorumLockError | undefined {
     return problemOf(this.#parts.endpoints, this.view, this.#mismatches);
   }
@@ -215,8 +233,9 @@ export class MembershipTracker implements MembershipRequests {
   // Methods that update the view and may emit events, but send nothing
 
   /**
-   * Records a reply to a request that was sent at `askedAt`, and returns its {@link MembershipTracker.refusalOf}.
-   * Read-only commands use this instead of {@link MembershipTracker.handleReply}.
+   * Records a reply to a request that was sent at `askedAt`, and returns its
+   * {@link MembershipTracker.refusalOf}. Read-only commands use this instead of
+   * {@link MembershipTracker.handleReply}.
    */
   recordReply(endpoint: Endpoint, askedAt: Instant, reply: IdentifiedReply): BackendError | undefined {
     const { view } = this;
@@ -246,8 +265,8 @@ export class MembershipTracker implements MembershipRequests {
   failed(endpoint: Endpoint, fault: BackendError): void {
     if (fault.code === "BACKEND_NOT_SENT") return;
     this.view.failed(endpoint.index);
-    // After a reconnect, the address may lead to a different server. If we kept the old identity, another endpoint that
-    // now leads to that server would be taken for a duplicate, and lose its vote.
+    // After a reconnect, the address may lead to a different server. If we kept the old identity, another
+    // endpoint that now leads to that server would be taken for a duplicate, and lose its vote.
     if (fault.code === "BACKEND_NOT_CONNECTED" && endpoint.identity !== undefined) {
       this.#identify(endpoint, undefined);
     }
@@ -264,15 +283,18 @@ export class MembershipTracker implements MembershipRequests {
     }
   }
 
-  /** A quarantined server still extends leases, so a successful extension doesn't show that its quarantine is over. */
+  /**
+   * A quarantined server still extends leases, so a successful extension doesn't show that its quarantine is
+   * over.
+   */
   #mayStillBeQuarantined({ quarantine }: Endpoint, { kind, identity }: IdentifiedReply): boolean {
     if (quarantine === undefined || (kind !== "extended" && kind !== "recreated")) return false;
     return quarantine.incarnation === identity.incarnation && this.#parts.system.now() < quarantine.endsAt;
   }
 
   /**
-   * Records which server is behind an endpoint, and finds duplicates. If two of three endpoints led to the same server
-   * and both counted, that server would be a quorum on its own.
+   * Records which server is behind an endpoint, and finds duplicates. If two of three endpoints led to the
+   * same server and both counted, that server would be a quorum on its own.
    */
   #identify(endpoint: Endpoint, identity: BackendIdentity | undefined): void {
     const { endpoints } = this.#parts;
@@ -322,7 +344,8 @@ export class MembershipTracker implements MembershipRequests {
 
   #reportQuarantine(endpoint: Endpoint, { remainingMs, identity }: Quarantined): void {
     if (this.#reportedQuarantines.get(endpoint) === identity.incarnation) return;
-    // Every new server starts out quarantined. That is no cause for alarm before a bootstrap, or for a non-member.
+    // Every new server starts out quarantined. That is no cause for alarm before a bootstrap, or for a
+    // non-member.
     if (this.mayBootstrap || !this.mayBeMember(endpoint)) return;
 
     this.#reportedQuarantines.set(endpoint, identity.incarnation);
@@ -369,7 +392,10 @@ export class MembershipTracker implements MembershipRequests {
     return refusal;
   }
 
-  /** Installs the membership on the outdated members among `wanted`. Concurrent callers share one request for each. */
+  /**
+   * Installs the membership on the outdated members among `wanted`. Concurrent callers share one request for
+   * each.
+   */
   async install(wanted: EndpointSet): Promise<void> {
     const due = intersection(wanted, this.view.outdated);
     const targets = this.#parts.endpoints.filter(({ index }) => has(due, index));
@@ -382,8 +408,9 @@ export class MembershipTracker implements MembershipRequests {
     const send = this.#installRequestFor(endpoint);
     if (send === undefined) return undefined;
 
-    // Suppose the list names A, B, C and a spare server X, and A and X swap addresses. X then looks like A after a restart.
-    // If it got A's id, four servers would vote. So first look for the member at the other endpoints, briefly.
+    // Suppose the list names A, B, C and a spare server X, and A and X swap addresses. X then looks like A
+    // after a restart. If it got A's id, four servers would vote. So first look for the member at the other
+    // endpoints, briefly.
     const { endpoints } = this.#parts;
     const others = endpoints.filter((other) => other !== endpoint);
     const mayBeSpare =
@@ -397,13 +424,17 @@ export class MembershipTracker implements MembershipRequests {
     return installing;
   }
 
-  /** A function that installs the membership on the endpoint. Undefined if it needs none, or if we may not install one. */
+  /**
+   * A function that installs the membership on the endpoint. Undefined if it needs none, or if we may not
+   * install one.
+   */
   #installRequestFor(endpoint: Endpoint): (() => Promise<boolean>) | undefined {
     const { identity, quarantine, index, duplicateOf } = endpoint;
     if (identity === undefined || duplicateOf !== undefined) return undefined;
 
-    // Reading `nowIncludingSuspend` also detects a suspend of the host. That matters to `membershipToInstall`, which trusts a
-    // valid lease as proof that our membership is recent: a lease that expired during a suspend must not count.
+    // Reading `nowIncludingSuspend` also detects a suspend of the host. That matters to
+    // `membershipToInstall`, which trusts a valid lease as proof that our membership is recent: a lease that
+    // expired during a suspend must not count.
     const now = this.#parts.system.nowIncludingSuspend();
     const hasWaited = quarantine === undefined || quarantine.endsAt <= now;
     const text = this.view.membershipToInstall(index, { hasWaited });
@@ -422,8 +453,9 @@ export class MembershipTracker implements MembershipRequests {
   }
 
   /**
-   * Asks for the endpoints' status, and resolves when all have replied or are overdue. A late reply still counts. The
-   * replies to a repair's own search start no repair, or one that keeps failing would be repeated without end.
+   * Asks for the endpoints' status, and resolves when all have replied or are overdue. A late reply still
+   * counts. The replies to a repair's own search start no repair, or one that keeps failing would be repeated
+   * without end.
    */
   #askBriefly(endpoints: readonly Endpoint[]): Promise<unknown> {
     const { system } = this.#parts;
@@ -439,11 +471,12 @@ export class MembershipTracker implements MembershipRequests {
   }
 
   /**
-   * Asks the endpoints again that look like duplicates. Returns undefined if there are none, or if they have been asked
-   * again already, so that the error stands.
+   * Asks the endpoints again that look like duplicates. Returns undefined if there are none, or if they have
+   * been asked again already, so that the error stands.
    *
-   * Suppose A and B swap addresses while a client is idle. The first reply shows B behind A's address, and the client
-   * still remembers B behind its own. That is no reason to fail with an error that says to fix the configuration.
+   * Suppose A and B swap addresses while a client is idle. The first reply shows B behind A's address, and
+   * the client still remembers B behind its own. That is no reason to fail with an error that says to fix the
+   * configuration.
    */
   recheckDuplicates(): Promise<unknown> | undefined {
     const { endpoints, system } = this.#parts;
@@ -466,7 +499,10 @@ export class MembershipTracker implements MembershipRequests {
     });
   }
 
-  /** Sends a request that reads or writes the metadata record, and handles its reply. Resolves to false on a fault. */
+  /**
+   * Sends a request that reads or writes the metadata record, and handles its reply. Resolves to false on a
+   * fault.
+   */
   ask(
     endpoint: Endpoint,
     call: (session: BackendSession) => Promise<StatusReply>,

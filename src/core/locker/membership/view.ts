@@ -1,8 +1,9 @@
 /**
  * One locker's view of its endpoints: which membership it follows, and whose votes count.
  *
- * The rules, each with the scenario that it prevents, are pure functions in `protocol/membership-view.ts`. They are
- * too slow to run for every lock, so this class runs them when a reply brings news, and caches the results.
+ * The rules, each with the scenario that it prevents, are pure functions in `protocol/membership-view.ts`.
+ * They are too slow to run for every lock, so this class runs them when a reply brings news, and caches the
+ * results.
  *
  * Invariants:
  *
@@ -38,7 +39,10 @@ import {
 
 /** The membership and quorum under which votes are counted. */
 export interface QuorumConfig extends QuorumRule {
-  /** Undefined until a backend has reported one. Until then, `size` and `quorum` follow from the endpoint list. */
+  /**
+   * Undefined until a backend has reported one. Until then, `size` and `quorum` follow from the endpoint
+   * list.
+   */
   readonly membership: Membership | undefined;
   /** The number of members, including any that this locker doesn't list. */
   readonly size: number;
@@ -55,21 +59,30 @@ export class MembershipView {
   quorumConfig: QuorumConfig;
   /**
    * True if this locker may join the deployment, or is already pinned to it (rules 2 and 3 in
-   * `protocol/membership-view.ts`). No lock is granted while it is false. A second deployment that appears after the
-   * pin is caught by each attempt instead (`vote/split-brain-check.ts`).
+   * `protocol/membership-view.ts`). No lock is granted while it is false. A second deployment that appears
+   * after the pin is caught by each attempt instead (`vote/split-brain-check.ts`).
    */
   isSplitBrainRuledOut = false;
   /** The members that store the current membership. Only their votes count. */
   voters: EndpointSet = NO_ENDPOINTS;
-  /** The members that need the membership installed: they are empty, store an older version, or may be reclaimed. */
+  /**
+   * The members that need the membership installed: they are empty, store an older version, or may be
+   * reclaimed.
+   */
   outdated: EndpointSet = NO_ENDPOINTS;
   /** The endpoints that serve another deployment, while this locker carries on with its own. */
   foreign: EndpointSet = NO_ENDPOINTS;
-  /** The endpoints that looked unused before we heard of the deployment. They must reply again before we join it. */
+  /**
+   * The endpoints that looked unused before we heard of the deployment. They must reply again before we join
+   * it.
+   */
   stale: EndpointSet = NO_ENDPOINTS;
   /** The members that the membership expects at other addresses than this locker uses. */
   moved: EndpointSet = NO_ENDPOINTS;
-  /** The indexes of the endpoints that are not members; undefined while the endpoint list matches the membership. */
+  /**
+   * The indexes of the endpoints that are not members; undefined while the endpoint list matches the
+   * membership.
+   */
   listMismatch: readonly number[] | undefined;
   /** Recorded instead of thrown, because a bug in this library must not crash the application. */
   brokenInvariant: string | undefined;
@@ -79,7 +92,10 @@ export class MembershipView {
   readonly #holdsLease: () => boolean;
   readonly #onBroken: ((invariant: string) => void) | undefined;
 
-  /** `holdsLease` returns true while the locker holds a valid lease, which is evidence that its membership is recent. */
+  /**
+   * `holdsLease` returns true while the locker holds a valid lease, which is evidence that its membership is
+   * recent.
+   */
   constructor(
     addressIds: readonly string[],
     quorum: number,
@@ -96,7 +112,10 @@ export class MembershipView {
 
   // Events
 
-  /** Records an endpoint's first reply, or a reply with changed metadata. `text` is the membership that it stores. */
+  /**
+   * Records an endpoint's first reply, or a reply with changed metadata. `text` is the membership that it
+   * stores.
+   */
   update(
     index: number,
     text: string | undefined,
@@ -110,8 +129,8 @@ export class MembershipView {
     const reply = this.#endpoint(index).reply as Reply;
     if (askedAt < reply.askedAt) return;
 
-    // The same reply can change the outcome of the rules in three cases: an empty server may have served its pause, a
-    // stale reply may have become fresh, and a failed endpoint is back.
+    // The same reply can change the outcome of the rules in three cases: an empty server may have served its
+    // pause, a stale reply may have become fresh, and a failed endpoint is back.
     if (reply.stored === undefined || this.isStale(index) || this.#endpoint(index).hasFailed)
       this.#observe(index, { ...reply, askedAt });
     else reply.askedAt = askedAt;
@@ -123,8 +142,9 @@ export class MembershipView {
   }
 
   /**
-   * Makes the renewal worker count as the main thread does. It must not extend leases in another deployment than the one
-   * that granted them. And if it can only open part of the list, a majority of that part isn't enough.
+   * Makes the renewal worker count as the main thread does. It must not extend leases in another deployment
+   * than the one that granted them. And if it can only open part of the list, a majority of that part isn't
+   * enough.
    */
   inherit({ membership, listMajority }: InheritedConfig): void {
     this.#listMajority = listMajority;
@@ -148,7 +168,8 @@ export class MembershipView {
     this.moved = this.#matching(rules.hasMoved);
     this.listMismatch = rules.listMismatchOf(view);
 
-    // A client that is neither pinned nor holds a lease doesn't carry on next to another deployment. It gets an error.
+    // A client that is neither pinned nor holds a lease doesn't carry on next to another deployment. It gets
+    // an error.
     const carriesOn = view.isPinned || this.#holdsLease();
     this.foreign = carriesOn ? difference(this.#matching(rules.isForeign), this.outdated) : NO_ENDPOINTS;
 
@@ -263,13 +284,19 @@ export class MembershipView {
     return has(this.voters, index) && reply !== undefined && elapsedMs(reply.askedAt, now) < withinMs;
   }
 
-  /** The age of the latest reply that showed which membership the endpoint stores. Infinity if there has been none. */
+  /**
+   * The age of the latest reply that showed which membership the endpoint stores. Infinity if there has been
+   * none.
+   */
   replyAgeMs(index: number, now: Instant): number {
     const { reply } = this.#endpoint(index);
     return reply === undefined ? Infinity : elapsedMs(reply.askedAt, now);
   }
 
-  /** The formatted membership to install on the endpoint. Undefined if it needs none, or if we may not install one. */
+  /**
+   * The formatted membership to install on the endpoint. Undefined if it needs none, or if we may not install
+   * one.
+   */
   membershipToInstall(index: number, { hasWaited }: Pick<InstallEvidence, "hasWaited">): string | undefined {
     if (this.brokenInvariant !== undefined) return undefined;
     const stored = rules.membershipToInstall(this.#view, index, {
@@ -305,7 +332,10 @@ export class MembershipView {
     return membership !== undefined && !isBootstrapped(membership);
   }
 
-  /** True if only the bootstrap pause of an empty server keeps the locker from joining or leaving a deployment. */
+  /**
+   * True if only the bootstrap pause of an empty server keeps the locker from joining or leaving a
+   * deployment.
+   */
   get awaitsPause(): boolean {
     return rules.awaitsPause(this.#view, this.#holdsLease());
   }
@@ -331,8 +361,9 @@ export class MembershipView {
   }
 
   /**
-   * The index of an endpoint that belongs to another deployment and keeps this locker from locking, for error messages.
-   * That is any foreign endpoint until the locker may join, and after that only a member that it needs for a quorum.
+   * The index of an endpoint that belongs to another deployment and keeps this locker from locking, for error
+   * messages. That is any foreign endpoint until the locker may join, and after that only a member that it
+   * needs for a quorum.
    */
   foreignEndpoint(): number | undefined {
     const { membership, endpoints } = this.#view;

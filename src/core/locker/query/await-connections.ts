@@ -1,6 +1,6 @@
 /**
- * Waits for connections that are slow to open. A request only waits for a second, so without this, a call that has no
- * second chance would report a distant or sleeping server as unreachable.
+ * Waits for connections that are slow to open. A request only waits for a second, so without this, a call
+ * that has no second chance would report a distant or sleeping server as unreachable.
  */
 import { elapsedMs } from "../../protocol/time.js";
 import type { LockerCore } from "../core.js";
@@ -15,9 +15,9 @@ const WARN_AFTER_MS = 1_000;
 const GRACE_MS = 1_000;
 
 /**
- * Dials the backends that have no connection. Resolves when all dials have ended, each within its connect timeout. With
- * "quorum" it resolves a second after a quorum is connected, at the latest. It also resolves if the locker is closed or
- * `signal` aborts. @internal
+ * Dials the backends that have no connection. Resolves when all dials have ended, each within its connect
+ * timeout. With "quorum" it resolves a second after a quorum is connected, at the latest. It also resolves if
+ * the locker is closed or `signal` aborts. @internal
  */
 export async function awaitConnections(
   core: LockerCore,
@@ -42,7 +42,10 @@ export async function awaitConnections(
   }
 }
 
-/** Resolves when one of the endpoints' dials has ended, or after `withinMs`. Warns if that takes long. @internal */
+/**
+ * Resolves when one of the endpoints' dials has ended, or after `withinMs`. Warns if that takes long.
+ * @internal
+ */
 export async function nextDialEnds(
   core: LockerCore,
   endpoints: readonly Endpoint[],

@@ -1,7 +1,7 @@
 /**
- * Classifies a backend. Errors, `locker.status()`, metrics, `check` and the dashboard all call {@link classify}, so they
- * agree whenever they have seen the same. A locker passes its latest replies, and `check` those of its own probes. The
- * protocol never depends on the result.
+ * Classifies a backend. Errors, `locker.status()`, metrics, `check` and the dashboard all call
+ * {@link classify}, so they agree whenever they have seen the same. A locker passes its latest replies, and
+ * `check` those of its own probes. The protocol never depends on the result.
  */
 import type { BackendError, BackendErrorCode } from "../../errors/errors.js";
 
@@ -10,7 +10,8 @@ import type { BackendError, BackendErrorCode } from "../../errors/errors.js";
  * - "unreachable": it doesn't respond.
  * - "refused": it responds, but rejects these options, this user, or all writes.
  * - "quarantined": it may have lost locks, and doesn't vote yet.
- * - "new": it doesn't store the membership, because it was never used, was removed or wiped, or has another deployment's.
+ * - "new": it doesn't store the membership, because it was never used, was removed or wiped, or has another
+ *   deployment's.
  */
 export type BackendClass = "voting" | "quarantined" | "new" | "refused" | "unreachable" | "duplicate";
 

@@ -1,6 +1,6 @@
 /**
- * What a locker knows about each backend, and whether that leaves a quorum. Errors, warnings and commands all take
- * their causes from here, so they agree. It sends no requests, and the protocol never depends on it.
+ * What a locker knows about each backend, and whether that leaves a quorum. Errors, warnings and commands all
+ * take their causes from here, so they agree. It sends no requests, and the protocol never depends on it.
  */
 import type { BackendError, VoteReport } from "../../errors/errors.js";
 import { adviceText, causesText, isSilence, startupTextWithRemedy } from "../../errors/messages.js";
@@ -57,12 +57,14 @@ export function conditionOf(core: LockerCore, endpoint: Endpoint): Condition {
 }
 
 /**
- * The members that are down while all others are empty. They may be new too, or be the only ones that store the membership.
- * Locking then waits for them or for an operator, so no message may count down to the end of a quarantine.
+ * The members that are down while all others are empty. They may be new too, or be the only ones that store
+ * the membership. Locking then waits for them or for an operator, so no message may count down to the end of
+ * a quarantine.
  */
 export function awaitedByEmpty({ membership, system, maxAttemptMs }: LockerCore): readonly string[] {
   const { view } = membership;
-  // An attempt doesn't wait for a hung member once the others have refused, so there may be no timeout to go by.
+  // An attempt doesn't wait for a hung member once the others have refused, so there may be no timeout to go
+  // by.
   const isDown = (endpoint: Endpoint): boolean =>
     endpoint.health.contactFault !== undefined || endpoint.awaitedMs(system.now()) >= maxAttemptMs;
 
@@ -101,7 +103,8 @@ function stateOf(core: LockerCore, endpoint: Endpoint): BackendState {
       if (core.membership.view.isForeign(endpoint.index)) return "faulty";
       return core.membership.isSpare(endpoint) && endpoint.isVoting() ? "spare" : "unknown";
     case "voting": {
-      // While the others form a quorum, no call waits for a hung server, so it only fails once its adapter gives up.
+      // While the others form a quorum, no call waits for a hung server, so it only fails once its adapter
+      // gives up.
       const isSilent = endpoint.awaitedMs(now) >= core.timeLimitMs(Infinity);
       return endpoint.quarantine === undefined && !hasOutage && !isSilent ? "voting" : "unknown";
     }
@@ -129,8 +132,9 @@ export function availabilityOf(core: LockerCore): Availability {
 }
 
 /**
- * The availability that explains why a request has just failed. A healthy server may have rejected only this request,
- * as when its user is denied the job records. Recent faults therefore count, unless the standing ones explain it.
+ * The availability that explains why a request has just failed. A healthy server may have rejected only this
+ * request, as when its user is denied the job records. Recent faults therefore count, unless the standing
+ * ones explain it.
  */
 export function availabilityAtFailure(core: LockerCore): Availability {
   const standing = availabilityOf(core);
@@ -161,8 +165,9 @@ export function noQuorumText(core: LockerCore): string {
 }
 
 /**
- * Completes the votes of a failed request, one per endpoint, with what else is known. If B and C refuse connections,
- * every attempt is lost before the healthy A can reply, and the votes alone would report A as silent.
+ * Completes the votes of a failed request, one per endpoint, with what else is known. If B and C refuse
+ * connections, every attempt is lost before the healthy A can reply, and the votes alone would report A as
+ * silent.
  */
 export function withConditions(core: LockerCore, votes: readonly VoteReport[]): readonly VoteReport[] {
   return votes.map((vote, i) => {

@@ -17,7 +17,9 @@ export function marginOf({ votes, quorum, ready, listMajority }: Counts): number
   return Math.min(votes - quorum, ready - listMajority);
 }
 
-/** Such as "1 of 3 voting, 2 needed". The list is only mentioned if a quorum isn't a majority of it anyway. */
+/**
+ * Such as "1 of 3 voting, 2 needed". The list is only mentioned if a quorum isn't a majority of it anyway.
+ */
 export function countsText({ votes, size, quorum, ready, listed, listMajority }: Counts): string {
   const members = `${votes} of ${size} voting, ${quorum} needed`;
   if (listMajority <= quorum) return members;

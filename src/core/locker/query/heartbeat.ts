@@ -1,8 +1,9 @@
 /**
  * Probes every backend while this process holds a lease.
  *
- * Suppose all backends restart empty under a long lease that nobody extends. A new client would bootstrap them and
- * get the same lock. The heartbeat finds them within the bootstrap pause, and installs the membership again.
+ * Suppose all backends restart empty under a long lease that nobody extends. A new client would bootstrap
+ * them and get the same lock. The heartbeat finds them within the bootstrap pause, and installs the
+ * membership again.
  */
 import type { Timer } from "../../protocol/time.js";
 import { heartbeatIntervalMs } from "../../protocol/bootstrap-pause.js";
@@ -41,19 +42,20 @@ export class Heartbeat {
   }
 
   /**
-   * Skips the request if the endpoint has recently confirmed the membership. An idle one is asked on every second
-   * beat.
+   * Skips the request if the endpoint has recently confirmed the membership. An idle one is asked on every
+   * second beat.
    */
   #probe(endpoint: Endpoint): void {
     const { membership, system } = this.#core;
     const askedAt = system.now();
-    // On a slow server, probes would take the connections from the extensions. The bootstrap pause only relies on
-    // frequent probes of backends that can lose their data.
+    // On a slow server, probes would take the connections from the extensions. The bootstrap pause only
+    // relies on frequent probes of backends that can lose their data.
     const isBusy = endpoint.backend.capabilities.durable && endpoint.inFlight > 0;
     if (!isBusy && !membership.view.wasConfirmed(endpoint.index, askedAt, 1.5 * this.#intervalMs)) {
       endpoint.send({
         kind: "read",
-        // If the connection is replaced, waiting for the next beat could outlast the bootstrap pause of the new server.
+        // If the connection is replaced, waiting for the next beat could outlast the bootstrap pause of the
+        // new server.
         repeats: true,
         send: (session) => session.status(),
         onReply: (reply) => membership.handleReply(endpoint, askedAt, reply),

@@ -18,7 +18,9 @@ export class Holders {
     this.#core = core;
   }
 
-  /** Resolves to undefined unless a quorum shows the same holder, and that holder has a label. Never rejects. */
+  /**
+   * Resolves to undefined unless a quorum shows the same holder, and that holder has a label. Never rejects.
+   */
   find(key: string, interruption: Interruption): Promise<Holder | undefined> {
     // The holder only adds detail to an error message, so a lookup that fails or times out is ignored.
     const found =
@@ -49,8 +51,8 @@ export async function mayBeHeld(core: LockerCore, key: string): Promise<boolean>
 }
 
 /**
- * A hint, which doesn't wait for a slow minority: true if the first quorum of replies shows no lock. A holder has a quorum
- * too, so one of them would show it. Rejects with `CLOSED`.
+ * A hint, which doesn't wait for a slow minority: true if the first quorum of replies shows no lock. A holder
+ * has a quorum too, so one of them would show it. Rejects with `CLOSED`.
  */
 export async function isSeenFree(core: LockerCore, key: string): Promise<boolean> {
   const inspect = (session: BackendSession, caller: Caller): Promise<KeyRecord> =>
@@ -64,7 +66,10 @@ export async function isSeenFree(core: LockerCore, key: string): Promise<boolean
   return isFree;
 }
 
-/** Resolves as soon as a quorum shows one owner, or when all members have answered that aren't skipped. Rejects with `CLOSED`. */
+/**
+ * Resolves as soon as a quorum shows one owner, or when all members have answered that aren't skipped.
+ * Rejects with `CLOSED`.
+ */
 function heldStatus(core: LockerCore, key: string, isSkipped: readonly boolean[] = []): Promise<KeyStatus> {
   const inspect = (session: BackendSession, caller: Caller): Promise<KeyRecord> =>
     session.inspect(key, caller);
@@ -79,8 +84,8 @@ function heldStatus(core: LockerCore, key: string, isSkipped: readonly boolean[]
 }
 
 /**
- * Approximately when a token was granted. Tokens are derived from the wall clock, so this is as accurate as the
- * clocks.
+ * Approximately when a token was granted. Tokens are derived from the wall clock, so this is as accurate as
+ * the clocks.
  */
 export function grantedAt(token: bigint | undefined, wallMs: number): Date | undefined {
   const atMs = token === undefined ? undefined : grantedAtMs(token, wallMs);

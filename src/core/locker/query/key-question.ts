@@ -1,4 +1,7 @@
-/** Implements `isLocked` and `getHolder`: reads one key on all backends, and answers as soon as the replies allow. */
+/**
+ * Implements `isLocked` and `getHolder`: reads one key on all backends, and answers as soon as the replies
+ * allow.
+ */
 import type { Holder } from "../../errors/errors.js";
 import {
   bootstrapPauseMs,
@@ -21,9 +24,15 @@ import { asCounted, sightingsOf, type Reading } from "./read-keys.js";
 
 /** The result of `locker.getHolder`. */
 export interface LockHolder extends Pick<Holder, "heldSince"> {
-  /** The holder's `label` option. By default, its host name and process id. Undefined if the stored one is unreadable. */
+  /**
+   * The holder's `label` option. By default, its host name and process id. Undefined if the stored one is
+   * unreadable.
+   */
   readonly label: string | undefined;
-  /** The holder's fencing token. Undefined unless a quorum confirms it, as after `raiseToken` or in some outages. */
+  /**
+   * The holder's fencing token. Undefined unless a quorum confirms it, as after `raiseToken` or in some
+   * outages.
+   */
   readonly token: number | undefined;
   /** Roughly how many milliseconds remain until the lock expires, unless its holder renews it. */
   readonly remainingMs: number;
@@ -79,8 +88,9 @@ export class KeyQuestion {
     if (verdict.kind === "unknown" && membership.view.stale !== NO_ENDPOINTS) verdict = await this.#ask();
     if (verdict.kind !== "unknown" || !this.#statuses()?.some(isEmpty)) return verdict;
 
-    // Empty servers have no membership, and a question must not bootstrap them. It follows the same rules instead: if a
-    // lease is still valid, its holder repairs the servers during the pause. A bootstrap in progress finishes by then too.
+    // Empty servers have no membership, and a question must not bootstrap them. It follows the same rules
+    // instead: if a lease is still valid, its holder repairs the servers during the pause. A bootstrap in
+    // progress finishes by then too.
     const didLookNew = this.#lookNew();
     const stores = resolved.backends.map(({ capabilities }) => capabilities);
     if (didLookNew && !needsBootstrapPause(resolved.deployment.restartGuard, stores)) return { kind: "free" };
@@ -120,7 +130,8 @@ export class KeyQuestion {
         if (isFinal(verdict) || !readings.includes(undefined)) return resolve(verdict);
         if (verdict.kind === "unknown") return;
 
-        // A quorum has answered. The other backends may expose an orphan or confirm the token, unless they are down.
+        // A quorum has answered. The other backends may expose an orphan or confirm the token, unless they
+        // are down.
         const wait = { since: system.now(), deadlineMs: overdueInMs(), moreMs: overdueInMs };
         patience ??= new Deadline(system, wait, () => resolve(this.#verdict()));
       };
@@ -142,7 +153,8 @@ export class KeyQuestion {
 
   #verdict(): LockVerdict {
     const verdict = lockVerdict(...sightingsOf(this.#core, this.#counted()));
-    // Suppose A is in use, and B and C were bootstrapped as a test. They are a quorum, but not the one that has the lock.
+    // Suppose A is in use, and B and C were bootstrapped as a test. They are a quorum, but not the one that
+    // has the lock.
     const mayBeHeldElsewhere = verdict.kind === "free" && !this.#core.membership.view.isSplitBrainRuledOut;
     return mayBeHeldElsewhere ? { kind: "unknown" } : verdict;
   }
@@ -160,7 +172,10 @@ export class KeyQuestion {
     return statuses.length === this.#readings.length ? statuses : undefined;
   }
 
-  /** True if all backends are empty, and a client that bootstrapped them wouldn't have to wait out a quarantine. */
+  /**
+   * True if all backends are empty, and a client that bootstrapped them wouldn't have to wait out a
+   * quarantine.
+   */
   #lookNew(): boolean {
     const { deployment, backends } = this.#core.resolved;
     const mustWait = (status: PeekReply, i: number): boolean => {
@@ -179,7 +194,10 @@ export class KeyQuestion {
     );
   }
 
-  /** True if all backends have replied, and only an empty one, such as a new spare, could be part of another deployment. */
+  /**
+   * True if all backends have replied, and only an empty one, such as a new spare, could be part of another
+   * deployment.
+   */
   #isFreeBesideEmptyServers(): boolean {
     const { endpoints, membership } = this.#core;
     return (

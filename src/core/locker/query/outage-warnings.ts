@@ -1,4 +1,7 @@
-/** Warns when a backend stops voting, and when the quorum is lost. A quorum hides a failed server from every caller. */
+/**
+ * Warns when a backend stops voting, and when the quorum is lost. A quorum hides a failed server from every
+ * caller.
+ */
 import { needsOperator } from "../../errors/errors.js";
 import { messageWithoutBackend } from "../../errors/messages.js";
 import { withRemedy } from "../../errors/remedies.js";
@@ -27,8 +30,8 @@ export function warnOfOutages(core: LockerCore): void {
 }
 
 /**
- * Call this when an attempt or an extension has failed. Counting faults would not do: in a rolling restart, B's fault
- * may arrive just before the reply that shows that A is back.
+ * Call this when an attempt or an extension has failed. Counting faults would not do: in a rolling restart,
+ * B's fault may arrive just before the reply that shows that A is back.
  */
 export function warnIfQuorumLost(core: LockerCore): void {
   const { membership, reporter } = core;

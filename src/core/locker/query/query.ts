@@ -75,7 +75,10 @@ export function query<T>(
   });
 }
 
-/** Asks a backend for its status. This may write its metadata record, and install the membership on it. @internal */
+/**
+ * Asks a backend for its status. This may write its metadata record, and install the membership on it.
+ * @internal
+ */
 export async function probe(core: LockerCore, endpoint: Endpoint): Promise<Answer<StatusReply>> {
   const { membership, system } = core;
   const askedAt = system.now();
@@ -96,8 +99,8 @@ export async function peekAt(core: LockerCore, endpoint: Endpoint): Promise<Answ
 }
 
 /**
- * Turns replies that don't count as votes into faults. Call it once all have arrived, because a later reply can
- * reveal a newer membership or a duplicate. @internal
+ * Turns replies that don't count as votes into faults. Call it once all have arrived, because a later reply
+ * can reveal a newer membership or a duplicate. @internal
  */
 export function asVotes(
   { membership }: LockerCore,
@@ -177,10 +180,9 @@ export function* portionsOf<Key>(keys: readonly Key[]): Generator<readonly Key[]
 }
 
 /**
- * Asks all members, and resolves as soon as `sum` returns a result for the answers so far. `sum` gets one entry per
- * member. Members that this locker doesn't list count as "fault", so that a short list can't shrink the quorum.
- * Rejects only with `CLOSED`.
- * @internal
+ * Asks all members, and resolves as soon as `sum` returns a result for the answers so far. `sum` gets one
+ * entry per member. Members that this locker doesn't list count as "fault", so that a short list can't shrink
+ * the quorum. Rejects only with `CLOSED`. @internal
  */
 export function gather<Reply, T extends object>(
   core: LockerCore,

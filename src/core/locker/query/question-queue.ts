@@ -1,13 +1,13 @@
 /**
- * Limits the requests of a locker's questions: `isLocked`, `getHolder`, `inspect` and `list`. They wait here in order,
- * before their deadlines begin. Acquires, extensions and releases never wait here.
+ * Limits the requests of a locker's questions: `isLocked`, `getHolder`, `inspect` and `list`. They wait here
+ * in order, before their deadlines begin. Acquires, extensions and releases never wait here.
  *
- * Without it, a page with a few hundred questions would put more requests in flight than a backend can answer in time.
- * They would time out or open its circuit breaker, and so would the locks behind them.
+ * Without it, a page with a few hundred questions would put more requests in flight than a backend can answer
+ * in time. They would time out or open its circuit breaker, and so would the locks behind them.
  *
  * There are two kinds of queue, so that a question about one key never waits for reports on thousands:
- * - Each backend has one for single keys. The fastest quorum decides such a question, so a shared queue would either
- *   move at the pace of the slowest backend, or flood it.
+ * - Each backend has one for single keys. The fastest quorum decides such a question, so a shared queue would
+ *   either move at the pace of the slowest backend, or flood it.
  * - Reports share one, because a report needs every backend's records from about the same moment.
  */
 import type { BackendError } from "../../errors/errors.js";
@@ -22,8 +22,8 @@ import { isUnreachable } from "./classify.js";
 import { readKeys, type Reading } from "./read-keys.js";
 
 /**
- * How many batches of keys a backend has in flight, and how many reports. A report reads up to 117 keys. Together, they
- * stay well below the 512 requests at which a circuit breaker may open.
+ * How many batches of keys a backend has in flight, and how many reports. A report reads up to 117 keys.
+ * Together, they stay well below the 512 requests at which a circuit breaker may open.
  */
 const TURNS = 2;
 const KEYS_PER_BATCH = 32;
@@ -60,15 +60,18 @@ export class QuestionQueue {
     );
   }
 
-  /** Reads one key on one backend. Rejects with `CLOSED`, or with `BACKEND_NOT_SENT` once the caller has given up. */
+  /**
+   * Reads one key on one backend. Rejects with `CLOSED`, or with `BACKEND_NOT_SENT` once the caller has given
+   * up.
+   */
   read(endpoint: Endpoint, key: string, caller: Caller): Promise<Reading> {
     const batcher = this.#keys[endpoint.index] as Batcher<QueuedKey>;
     return batcher.add({ key, askedAt: this.#core.system.now() }, caller);
   }
 
   /**
-   * Runs one step of a report when its turn comes. The step must skip the backends in `silent`, to which this adds those
-   * that failed while the step was waiting. Rejects with `CLOSED` or `ABORTED`.
+   * Runs one step of a report when its turn comes. The step must skip the backends in `silent`, to which this
+   * adds those that failed while the step was waiting. Rejects with `CLOSED` or `ABORTED`.
    */
   async report<T>(
     { key, signal }: Asker,
@@ -108,8 +111,9 @@ export class QuestionQueue {
   }
 
   /**
-   * The fault of a backend that has been found unreachable since a question was asked. The question takes that as its
-   * answer. If each turn waited for its own timeout instead, one hung server would hold up a long queue for an hour.
+   * The fault of a backend that has been found unreachable since a question was asked. The question takes
+   * that as its answer. If each turn waited for its own timeout instead, one hung server would hold up a long
+   * queue for an hour.
    */
   #silenceSince(endpoint: Endpoint, askedAt: Instant): BackendError | undefined {
     const { contactFault, latest } = endpoint.health;
@@ -117,7 +121,10 @@ export class QuestionQueue {
     return isSilent && latest !== undefined && latest.at > askedAt ? contactFault : undefined;
   }
 
-  /** A backend in this process answers without any I/O. Unless its queue pauses, no timer runs, and no lease is renewed. */
+  /**
+   * A backend in this process answers without any I/O. Unless its queue pauses, no timer runs, and no lease
+   * is renewed.
+   */
   #createTurns(): Limiter {
     const { system, closing } = this.#core;
     const limiter = createLimiter(TURNS);

@@ -1,4 +1,7 @@
-/** Reads the records of keys without writing anything, and works out how far each backend's reply can be trusted. */
+/**
+ * Reads the records of keys without writing anything, and works out how far each backend's reply can be
+ * trusted.
+ */
 import type { KeySighting } from "../../protocol/key-status.js";
 import type { QuorumRule } from "../../protocol/quorum.js";
 import type { KeyRecord, PeekReply } from "../../store/backend.js";
@@ -27,8 +30,8 @@ export async function readKeys(
     keys.map((key) => query(core, endpoint, (session, caller) => session.inspect(key, caller))),
   );
 
-  // The status is read last. Suppose A said that it is in service, and then lost its data before the key was read. A
-  // key that is held would look free, on a server that seems to have lost nothing.
+  // The status is read last. Suppose A said that it is in service, and then lost its data before the key was
+  // read. A key that is held would look free, on a server that seems to have lost nothing.
   const status = silenceAmong(records) ?? (await peekAt(core, endpoint));
   if (status.kind === "fault") core.membership.failed(endpoint, status.error);
 
@@ -49,8 +52,8 @@ function silenceAmong(records: readonly Answer<KeyRecord>[]): Answer<never> | un
 }
 
 /**
- * Turns the reading of a duplicate, or of a member that lacks our membership, into a fault. A spare's reading stands,
- * because spares store locks too. A later reply can change the result, as for `asVotes`. @internal
+ * Turns the reading of a duplicate, or of a member that lacks our membership, into a fault. A spare's reading
+ * stands, because spares store locks too. A later reply can change the result, as for `asVotes`. @internal
  */
 export function asCounted({ membership }: LockerCore, endpoint: Endpoint, reading: Reading): Reading {
   if (reading.kind === "fault" || reading.reply.status.kind === "unused" || membership.isSpare(endpoint))
@@ -59,7 +62,10 @@ export function asCounted({ membership }: LockerCore, endpoint: Endpoint, readin
   return error === undefined ? reading : { kind: "fault", error };
 }
 
-/** The arguments of `keyStatus`, from one counted reading per endpoint. Undefined stands for a missing reply. @internal */
+/**
+ * The arguments of `keyStatus`, from one counted reading per endpoint. Undefined stands for a missing reply.
+ * @internal
+ */
 export function sightingsOf(
   { endpoints, membership }: LockerCore,
   readings: readonly (Reading | undefined)[],

@@ -1,8 +1,8 @@
 /**
  * Fails the start of a process whose settings differ from those that the servers store.
  *
- * Suppose a release changes `maxValidityMs`. If its processes started normally, a rolling update would go on to stop all
- * the old ones. From then on no lock would be granted, and no job would run.
+ * Suppose a release changes `maxValidityMs`. If its processes started normally, a rolling update would go on
+ * to stop all the old ones. From then on no lock would be granted, and no job would run.
  */
 import type { ResolvedOptions } from "../../options/locker.js";
 import type { System } from "../../protocol/time.js";
@@ -18,8 +18,8 @@ export const MAX_START_DELAY_MS = 4_000;
 /**
  * Asks the servers for their settings, and changes nothing on them. Rejects with `DEPLOYMENT_MISMATCH`.
  *
- * It has a core of its own, which reports nothing. A locker reports each fault only once, and the application can't have
- * added its listeners yet.
+ * It has a core of its own, which reports nothing. A locker reports each fault only once, and the application
+ * can't have added its listeners yet.
  */
 export async function rejectOtherSettings(resolved: ResolvedOptions, system: System): Promise<void> {
   const core = createCore({ ...resolved, logger: undefined }, { system, holdsLease: () => false });

@@ -1,6 +1,7 @@
 /**
- * The leases that the renewal worker may extend, in memory that it shares with the main thread. Messages wouldn't do,
- * because the worker is needed exactly when the main thread is blocked. The table takes no locks, and only the worker waits.
+ * The leases that the renewal worker may extend, in memory that it shares with the main thread. Messages
+ * wouldn't do, because the worker is needed exactly when the main thread is blocked. The table takes no
+ * locks, and only the worker waits.
  *
  * The buffer holds four arrays, and each lease has the same slot in the first three:
  *
@@ -15,12 +16,13 @@
  * sequence   | lease number (23 bits) | extensions by the main thread (7 bits) | WORKER_EXPIRY_WINS (1 bit) |
  * ```
  *
- * The sequence works like that of a seqlock, and is 0 for a free slot. Every write by the main thread changes it.
+ * The sequence works like that of a seqlock, and is 0 for a free slot. Every write by the main thread changes
+ * it.
  *
- * Each thread writes only its own expiry, and the lowest bit says which of the two is current. The worker writes its
- * expiry first, and then sets that bit by compare-and-swap. Suppose the main thread wakes up during the worker's
- * extension, releases the lease and reuses the slot. The swap then fails. Otherwise the new lease would inherit an
- * expiry that no backend has granted to it.
+ * Each thread writes only its own expiry, and the lowest bit says which of the two is current. The worker
+ * writes its expiry first, and then sets that bit by compare-and-swap. Suppose the main thread wakes up
+ * during the worker's extension, releases the lease and reuses the slot. The swap then fails. Otherwise the
+ * new lease would inherit an expiry that no backend has granted to it.
  */
 import { instant, type Instant } from "../../protocol/time.js";
 import type { Stage } from "../vote/attempt-locks.js";
@@ -75,7 +77,10 @@ export class SharedExpiry {
   }
 }
 
-/** The main thread checks in every 250 ms while it holds leases. After this long it counts as blocked, not just busy. */
+/**
+ * The main thread checks in every 250 ms while it holds leases. After this long it counts as blocked, not
+ * just busy.
+ */
 export const BLOCKED_MS = 1_000;
 /** Leases beyond this number are not shared. */
 export const SLOTS = 1_024;
@@ -108,7 +113,10 @@ const MAX_LEASE_NUMBER = 2 ** 31 / SEQUENCES_PER_LEASE - 1;
 
 export class LeaseTable {
   readonly memory: SharedArrayBuffer;
-  /** `Atomics` doesn't support floats. This relies on aligned 8-byte values being read and written in one piece. */
+  /**
+   * `Atomics` doesn't support floats. This relies on aligned 8-byte values being read and written in one
+   * piece.
+   */
   readonly #numbers: Float64Array;
   readonly #sequences: Int32Array;
   readonly #texts: Buffer;
@@ -253,14 +261,19 @@ export class LeaseTable {
     };
   }
 
-  /** If another lease has overwritten the mark of a release, the lease counts as "ended", which at worst leaves an orphan. */
+  /**
+   * If another lease has overwritten the mark of a release, the lease counts as "ended", which at worst
+   * leaves an orphan.
+   */
   stageOf({ slot, sequence }: FoundLease): Stage {
     const leaseNumber = leaseNumberOf(sequence);
     if (leaseNumberOf(this.#sequenceOf(slot)) === leaseNumber) return "live";
     return Atomics.load(this.#released, leaseNumber % SLOTS) === leaseNumber ? "released" : "ended";
   }
 
-  /** Returns false, and has no effect, if the main thread has removed or extended the lease since it was read. */
+  /**
+   * Returns false, and has no effect, if the main thread has removed or extended the lease since it was read.
+   */
   extendFromWorker({ slot, sequence }: FoundLease, validUntil: Instant): boolean {
     if (this.#sequenceOf(slot) !== sequence) return false;
 
@@ -282,7 +295,9 @@ function leaseNumberOf(sequence: number): number {
   return Math.floor(sequence / SEQUENCES_PER_LEASE);
 }
 
-/** Keeps the lease number, counts one more extension (wrapping around), and clears {@link WORKER_EXPIRY_WINS}. */
+/**
+ * Keeps the lease number, counts one more extension (wrapping around), and clears {@link WORKER_EXPIRY_WINS}.
+ */
 function afterMainExtension(sequence: number): number {
   const lowBits = ((sequence | WORKER_EXPIRY_WINS) + 1) % SEQUENCES_PER_LEASE;
   return leaseNumberOf(sequence) * SEQUENCES_PER_LEASE + lowBits;

@@ -1,16 +1,20 @@
 /**
- * Runs in the renewal worker, and loads a locker's adapters and clients once one of its leases has lasted about a second.
+ * Runs in the renewal worker, and loads a locker's adapters and clients once one of its leases has lasted
+ * about a second.
  *
- * Suppose that an export has run for an hour, and a deployment deletes the old release but lets its process finish. If the
- * export then blocks, the worker finds nothing to load, and another host runs beside it. Short leases load nothing,
- * because a second copy of a client costs time and memory.
+ * Suppose that an export has run for an hour, and a deployment deletes the old release but lets its process
+ * finish. If the export then blocks, the worker finds nothing to load, and another host runs beside it. Short
+ * leases load nothing, because a second copy of a client costs time and memory.
  */
 import { after, elapsedMs, type Instant, type System } from "../../protocol/time.js";
 import type { LeaseTable } from "./lease-table.js";
 
 /** Counted from the first poll that finds the lease. */
 export const LOAD_AFTER_MS = 500;
-/** The pause after each try. An install in place may have brought the files back by then, and a trial login has been closed. */
+/**
+ * The pause after each try. An install in place may have brought the files back by then, and a trial login
+ * has been closed.
+ */
 export const LOAD_PAUSE_MS = 5_000;
 
 /** Resolves to whether everything was loaded. Never rejects. */

@@ -1,12 +1,13 @@
 /**
- * Manages the renewal worker, a thread that extends leases while a callback blocks the event loop (`worker-extender.ts`).
+ * Manages the renewal worker, a thread that extends leases while a callback blocks the event loop
+ * (`worker-extender.ts`).
  *
- * The rule: a finite callback keeps its lease while it blocks, or the locker has warned beforehand that it won't
- * (`worker-warning.ts`).
+ * The rule: a finite callback keeps its lease while it blocks, or the locker has warned beforehand that it
+ * won't (`worker-warning.ts`).
  *
- * The worker starts with the first such lease, before the callback is called, because most callbacks that block do so in
- * their first tick. It loads the clients once a lease has lasted a while (`preloader.ts`), and connects when a lease needs
- * it. It sleeps while there is no lease, and stops after 10 to 20 idle minutes.
+ * The worker starts with the first such lease, before the callback is called, because most callbacks that
+ * block do so in their first tick. It loads the clients once a lease has lasted a while (`preloader.ts`), and
+ * connects when a lease needs it. It sleeps while there is no lease, and stops after 10 to 20 idle minutes.
  */
 import type { Worker } from "node:worker_threads";
 import { outsideCaller } from "../../runtime/async-context.js";
@@ -36,7 +37,10 @@ export interface RenewalWorker {
   alive(at: Instant): void;
 }
 
-/** A serializable description of a locker, from which the worker builds its own. Equal descriptions share a number. */
+/**
+ * A serializable description of a locker, from which the worker builds its own. Equal descriptions share a
+ * number.
+ */
 export interface LockerData extends InheritedConfig {
   readonly backends: readonly BackendData[];
   readonly options: Omit<LockerOptions, "backends" | "logger" | "system">;
@@ -47,15 +51,26 @@ export type WorkerReport = { readonly locker: number } &
   /** The worker needs no more files for this locker. */
   (
     | { readonly isLoaded: true }
-    /** What keeps it from extending the leases. Undefined if it has overcome the obstacle that it reported before. */
+    /**
+     * What keeps it from extending the leases. Undefined if it has overcome the obstacle that it reported
+     * before.
+     */
     | { readonly obstacle: Obstacle | undefined }
   );
 
-/** Starting a thread costs as much as dozens of locks, so a callback that runs every few minutes must find it running. */
+/**
+ * Starting a thread costs as much as dozens of locks, so a callback that runs every few minutes must find it
+ * running.
+ */
 const IDLE_TIMEOUT_MS = 600_000;
-/** A locker's description is rebuilt after this long, because a client's password can be changed at any time. */
+/**
+ * A locker's description is rebuilt after this long, because a client's password can be changed at any time.
+ */
 const DESCRIPTION_MAX_AGE_MS = 10_000;
-/** The delay before a failed worker is replaced. It doubles each time, because a client may be broken for good. */
+/**
+ * The delay before a failed worker is replaced. It doubles each time, because a client may be broken for
+ * good.
+ */
 const FIRST_REPLACEMENT_DELAY_MS = 100;
 
 interface KnownLocker {
@@ -122,8 +137,9 @@ class ProcessRenewalWorker implements RenewalWorker {
   }
 
   /**
-   * Suppose that `npm ci` takes the files away while the worker is loading them. The thread then ends, or remembers the failed
-   * import forever. Without a new thread, the leases that are already held would stay unprotected when the files are back.
+   * Suppose that `npm ci` takes the files away while the worker is loading them. The thread then ends, or
+   * remembers the failed import forever. Without a new thread, the leases that are already held would stay
+   * unprotected when the files are back.
    */
   #replace(): void {
     const areFilesBack = [...this.#sent.values()].some(
@@ -153,7 +169,10 @@ class ProcessRenewalWorker implements RenewalWorker {
     return number;
   }
 
-  /** Starts the worker if necessary, and describes the locker to it. Warns and returns undefined if either fails. */
+  /**
+   * Starts the worker if necessary, and describes the locker to it. Warns and returns undefined if either
+   * fails.
+   */
   #introduce(core: LockerCore): number | undefined {
     const described = describe(core);
     if ("kind" in described) {
@@ -234,7 +253,10 @@ class ProcessRenewalWorker implements RenewalWorker {
     }
   }
 
-  /** The reports from a block arrive together when it ends. Only the last counts, because a retry may have succeeded. */
+  /**
+   * The reports from a block arrive together when it ends. Only the last counts, because a retry may have
+   * succeeded.
+   */
   #onObstacle(locker: number, obstacle: Obstacle | undefined): void {
     if (obstacle?.kind === "cannot-load") this.#planReplacement();
     this.#reported.set(locker, obstacle);
@@ -245,7 +267,9 @@ class ProcessRenewalWorker implements RenewalWorker {
     });
   }
 
-  /** For what can't be known beforehand: the worker has crashed, or a client has failed to load or to connect. */
+  /**
+   * For what can't be known beforehand: the worker has crashed, or a client has failed to load or to connect.
+   */
   #warnAfterwards(locker: number, obstacle: Obstacle): void {
     const reporter = this.#reporters.get(locker)?.deref();
     if (reporter !== undefined) warnOfObstacle(reporter, obstacle);
@@ -274,7 +298,9 @@ function scriptFile(): string {
   return process.getBuiltinModule("node:path").join(packageRoot(), "dist", "lib", "renewal-worker.js");
 }
 
-/** Returns undefined if the client's settings can't be cloned, for instance because they contain a function. */
+/**
+ * Returns undefined if the client's settings can't be cloned, for instance because they contain a function.
+ */
 function cloneableDataOf({ asData }: Backend): BackendData | undefined {
   try {
     return structuredClone(withHiddenProperties(asData?.())) as BackendData | undefined;
@@ -283,7 +309,10 @@ function cloneableDataOf({ asData }: Backend): BackendData | undefined {
   }
 }
 
-/** Clients keep secrets out of logs by making them non-enumerable, as pg does with `ssl.key`. A clone would lack them. */
+/**
+ * Clients keep secrets out of logs by making them non-enumerable, as pg does with `ssl.key`. A clone would
+ * lack them.
+ */
 function withHiddenProperties(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(withHiddenProperties);
   if (typeof value !== "object" || value === null) return value;
@@ -317,7 +346,10 @@ function textOf(data: LockerData): string {
   return process.getBuiltinModule("node:v8").serialize(data).toString("latin1");
 }
 
-/** Checks, without loading anything, what the worker would otherwise only find out while a callback is blocking. */
+/**
+ * Checks, without loading anything, what the worker would otherwise only find out while a callback is
+ * blocking.
+ */
 function whyCannotRun(backends: readonly BackendData[]): string | undefined {
   try {
     // `permission` only exists under Node's permission model.
@@ -335,7 +367,9 @@ function whyCannotRun(backends: readonly BackendData[]): string | undefined {
   }
 }
 
-/** A store in this process needs no protection: while the thread is blocked, nobody else can take the lock. */
+/**
+ * A store in this process needs no protection: while the thread is blocked, nobody else can take the lock.
+ */
 function warn({ resolved, reporter }: LockerCore, obstacle: Obstacle): void {
   if (resolved.backends.some(({ capabilities }) => capabilities.inProcess !== true))
     warnOfObstacle(reporter, obstacle);

@@ -1,9 +1,10 @@
 /**
- * Runs in the renewal worker, and extends leases while the main thread is blocked. It uses the same code and the
- * same membership as the lease itself (`vote/extend.ts`).
+ * Runs in the renewal worker, and extends leases while the main thread is blocked. It uses the same code and
+ * the same membership as the lease itself (`vote/extend.ts`).
  *
- * The worker doesn't know which backends granted the lock, so it starts by assuming that all of them did. Otherwise
- * it would recreate a lock that an operator has force-released. `mayHealUnconfirmed` has the exceptions.
+ * The worker doesn't know which backends granted the lock, so it starts by assuming that all of them did.
+ * Otherwise it would recreate a lock that an operator has force-released. `mayHealUnconfirmed` has the
+ * exceptions.
  */
 import { describeError, type VoteReport } from "../../errors/errors.js";
 import { extendedUntil, mayHealUnconfirmed } from "../../protocol/extension.js";
@@ -49,18 +50,24 @@ interface ExtendedLease {
 export interface ExtenderContext {
   /** See {@link leaseClock}. */
   readonly system: System;
-  /** Resolves to undefined if the locker's backends can't be opened here. `holdsLease` is for {@link openCore}. */
+  /**
+   * Resolves to undefined if the locker's backends can't be opened here. `holdsLease` is for
+   * {@link openCore}.
+   */
   readonly open: (locker: number, holdsLease: () => boolean) => Promise<OpenedLocker | undefined>;
-  /** Called when a locker's extensions start to fail for lack of replies, and with undefined once they succeed again. */
+  /**
+   * Called when a locker's extensions start to fail for lack of replies, and with undefined once they succeed
+   * again.
+   */
   readonly onUnreachable?: (locker: number, reason: string | undefined) => void;
 }
 
 /**
- * Gives the worker an estimate of the main thread's clock, on which the leases expire. Not every runtime has a
- * monotonic clock that threads share, so the offset is derived from the main thread's check-ins.
+ * Gives the worker an estimate of the main thread's clock, on which the leases expire. Not every runtime has
+ * a monotonic clock that threads share, so the offset is derived from the main thread's check-ins.
  *
- * The estimate is never ahead, or extensions would count from too late and leases would outlive their locks. At
- * first it lags by the worker's startup time.
+ * The estimate is never ahead, or extensions would count from too late and leases would outlive their locks.
+ * At first it lags by the worker's startup time.
  */
 export function leaseClock(table: LeaseTable, own: System): System {
   let aheadMs = Number.NEGATIVE_INFINITY;
@@ -88,7 +95,10 @@ export function openCore(
 export class WorkerExtender {
   readonly #table: LeaseTable;
   readonly #context: ExtenderContext;
-  /** The leases that were extended during the current block, by owner. Undefined marks a lease that was revoked. */
+  /**
+   * The leases that were extended during the current block, by owner. Undefined marks a lease that was
+   * revoked.
+   */
   readonly #extended = new Map<string, ExtendedLease | undefined>();
   readonly #open = new Map<number, Promise<WatchedLocker | undefined>>();
   /** By locker, the lead of the wall clock when its leases were last known to be valid. */
@@ -141,8 +151,9 @@ export class WorkerExtender {
   }
 
   /**
-   * This thread's clock doesn't notice a suspend of the host, after which the leases have expired. The wall clock does, but
-   * it may also just have been stepped. An extension tells the two apart, since it fails on locks that have expired.
+   * This thread's clock doesn't notice a suspend of the host, after which the leases have expired. The wall
+   * clock does, but it may also just have been stepped. An extension tells the two apart, since it fails on
+   * locks that have expired.
    */
   #mayHaveBeenSuspended(locker: number): boolean {
     return this.#wallAheadMs() - (this.#provenWallAheadMs.get(locker) ?? Infinity) >= BLOCKED_MS;
@@ -171,7 +182,8 @@ export class WorkerExtender {
     this.#open.set(locker, opened);
     const { core, heartbeat } = (await opened) ?? {};
     if (core === undefined) {
-      // The next poll tries again, because an install in place may only have taken the files away for a moment.
+      // The next poll tries again, because an install in place may only have taken the files away for a
+      // moment.
       if (this.#open.get(locker) === opened) this.#open.delete(locker);
       return;
     }
@@ -208,8 +220,8 @@ export class WorkerExtender {
   }
 
   /**
-   * Opens a locker with a heartbeat of its own. If all backends restart empty during the block, a holder must install
-   * the membership on them again. Otherwise a new client would bootstrap them and get the same locks.
+   * Opens a locker with a heartbeat of its own. If all backends restart empty during the block, a holder must
+   * install the membership on them again. Otherwise a new client would bootstrap them and get the same locks.
    */
   async #openWatched(locker: number): Promise<WatchedLocker | undefined> {
     const { system } = this.#context;
@@ -231,8 +243,8 @@ export class WorkerExtender {
   }
 
   /**
-   * The stage of these locks follows the lease table. So if the main thread releases the lease while an extension is in
-   * flight, any lock that the extension recreates is released too.
+   * The stage of these locks follows the lease table. So if the main thread releases the lease while an
+   * extension is in flight, any lock that the extension recreates is released too.
    */
   #locksOf(
     lease: FoundLease,
@@ -252,7 +264,10 @@ export class WorkerExtender {
   }
 }
 
-/** Lets the next extension create the lock on those backends that haven't confirmed it during this block, and may be healed. */
+/**
+ * Lets the next extension create the lock on those backends that haven't confirmed it during this block, and
+ * may be healed.
+ */
 function allowWhereMissing({ locks: { confirmedUntil, confirmedBy }, votes }: ExtendedLease): void {
   const reports = votes();
   const isElsewhere = reports.some(({ vote }) => vote === "granted");

@@ -5,8 +5,8 @@ import type { Reporter } from "../report/reporter.js";
 import { BLOCKED_MS, SLOTS } from "./lease-table.js";
 
 /**
- * A block can begin when a third of the TTL has been used, and the worker only notices it after `BLOCKED_MS` and its
- * next poll. A shorter lease may have expired by then.
+ * A block can begin when a third of the TTL has been used, and the worker only notices it after `BLOCKED_MS`
+ * and its next poll. A shorter lease may have expired by then.
  */
 export const MIN_PROTECTED_TTL_MS: number = 2 * BLOCKED_MS;
 

@@ -20,7 +20,9 @@ export interface AcquireFailure extends AcquireFailureData {
   readonly error: LockHeldError | NoQuorumError | QuarantinedError;
 }
 
-/** The result of a try method. An outage is rethrown, so that a caller can't mistake it for another holder. */
+/**
+ * The result of a try method. An outage is rethrown, so that a caller can't mistake it for another holder.
+ */
 export function unlessHeld<T>(acquiring: Promise<T>): Promise<T | undefined> {
   return acquiring.catch((error: unknown) => {
     if (error instanceof LockHeldError) return undefined;

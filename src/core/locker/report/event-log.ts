@@ -19,7 +19,9 @@ export type LogLines<Events> = {
   readonly [Name in keyof Events]: readonly [Level, text: (event: Events[Name]) => string];
 };
 
-/** A text follows the name of the backend, if the event has one. Many log viewers show nothing but the text. */
+/**
+ * A text follows the name of the backend, if the event has one. Many log viewers show nothing but the text.
+ */
 const LINES: LogLines<Reports> = {
   acquired: ["debug", () => "lock acquired"],
   acquireFailed: ["debug", () => "lock not acquired"],
@@ -91,7 +93,10 @@ export function logEvent(logger: Logger, level: Level, fields: object, text: () 
   });
 }
 
-/** A logger that takes the message first would print "[object Object]". These members are hidden, so other loggers don't repeat the text. */
+/**
+ * A logger that takes the message first would print "[object Object]". These members are hidden, so other
+ * loggers don't repeat the text.
+ */
 function readingAs(message: string, fields: object): object {
   return Object.defineProperties(fields, {
     message: { value: message, writable: true, configurable: true },
@@ -125,7 +130,10 @@ function loggable(event: object): object {
   return "code" in event ? { ...fields, code: event.code } : fields;
 }
 
-/** Our own errors are explained by their code and message. For a user's job, only the stack shows where it failed. */
+/**
+ * Our own errors are explained by their code and message. For a user's job, only the stack shows where it
+ * failed.
+ */
 function errorFields(error: unknown): object {
   if (error instanceof QuorumLockError) return { code: error.code };
   const stack = describeStack(error);
@@ -137,11 +145,14 @@ function voteText(vote: VoteReport): string {
   return `${vote.backend} ${vote.vote}${code} ${vote.elapsedMs.toFixed(1)}ms`;
 }
 
-/** Calls a user's function and ignores its errors, so that a faulty listener or logger never breaks a lock. */
+/**
+ * Calls a user's function and ignores its errors, so that a faulty listener or logger never breaks a lock.
+ */
 export function quietly(run: () => unknown): void {
   try {
     const result = run();
-    // TypeScript accepts an async function as a listener, and its unhandled rejection would crash the process.
+    // TypeScript accepts an async function as a listener, and its unhandled rejection would crash the
+    // process.
     if (result instanceof Promise) result.catch(() => undefined);
   } catch {
     // The logger may be what failed, so there is nowhere to report this.

@@ -11,8 +11,8 @@ export interface LeaseEvent {
   readonly key: string;
   readonly token: number;
   /**
-   * The first eight hex digits of the SHA-256 hash of the owner id. The id itself is secret, since anyone who knows it
-   * can release the lock.
+   * The first eight hex digits of the SHA-256 hash of the owner id. The id itself is secret, since anyone who
+   * knows it can release the lock.
    */
   readonly ownerHash: string;
   /** The holder's `label` option. */
@@ -41,8 +41,8 @@ export interface LockerEvents {
   /** An extension failed, but the lease is still valid. Automatic renewal will retry. */
   readonly atRisk: LeaseEvent & { readonly remainingMs: number; readonly votes: readonly VoteReport[] };
   /**
-   * A lease ended before it was released. `outage` says what was wrong with the backends, if that is why. Not emitted for a
-   * lock from `acquire` or `tryAcquire` that isn't renewed, and is left to expire.
+   * A lease ended before it was released. `outage` says what was wrong with the backends, if that is why. Not
+   * emitted for a lock from `acquire` or `tryAcquire` that isn't renewed, and is left to expire.
    */
   readonly lost: LeaseEvent & {
     readonly reason: LossReason;
@@ -55,7 +55,10 @@ export interface LockerEvents {
   readonly backendError: { readonly backend: string; readonly error: BackendError };
   /** A backend has done what it had failed to do, such as grant a lock, or is back in quarantine. */
   readonly backendRecovered: { readonly backend: string };
-  /** A backend may have lost its data, and doesn't vote for `remainingMs`. Emitted once per loss. `cause` is set if it has evicted keys. */
+  /**
+   * A backend may have lost its data, and doesn't vote for `remainingMs`. Emitted once per loss. `cause` is
+   * set if it has evicted keys.
+   */
   readonly backendQuarantined: {
     readonly backend: string;
     readonly remainingMs: number;
@@ -71,7 +74,10 @@ export interface LockerEvents {
     /** Increases with each step of a reconfiguration. */
     readonly version: number;
   };
-  /** Something needs attention. Without a listener for this event or a logger, a warning goes to `process.emitWarning`. */
+  /**
+   * Something needs attention. Without a listener for this event or a logger, a warning goes to
+   * `process.emitWarning`.
+   */
   readonly warning: Warning;
 }
 
@@ -99,8 +105,8 @@ export interface Reports extends LockerEvents {
 export type LockerEventName = keyof LockerEvents;
 
 /**
- * The method by which our exporters add a {@link LockObserver} to a locker. `Symbol.for`, since the two may come from
- * different copies of this package. @internal
+ * The method by which our exporters add a {@link LockObserver} to a locker. `Symbol.for`, since the two may
+ * come from different copies of this package. @internal
  */
 export const OBSERVE: unique symbol = Symbol.for("quorum-lock.observe");
 
@@ -110,8 +116,8 @@ export function observeLocker(locker: object, observer: LockObserver): () => voi
 }
 
 /**
- * Observes every lock of a locker, for metrics and traces. Its methods run while the caller waits, so they must be
- * fast. Errors that they throw are ignored. @internal
+ * Observes every lock of a locker, for metrics and traces. Its methods run while the caller waits, so they
+ * must be fast. Errors that they throw are ignored. @internal
  */
 export interface LockObserver {
   /** A lock was acquired, `waitedMs` after the call. */

@@ -1,4 +1,7 @@
-/** Reports what happens to a locker's locks to listeners, the log and exporters. Each costs one comparison while it is unused. */
+/**
+ * Reports what happens to a locker's locks to listeners, the log and exporters. Each costs one comparison
+ * while it is unused.
+ */
 import type { Logger } from "../../options/locker.js";
 import { InvariantError, brokenBy, type Promised } from "../../protocol/assert.js";
 import { elapsedMs, type System, type Instant } from "../../protocol/time.js";
@@ -56,7 +59,10 @@ export class Reporter {
     else this.#warnProcess?.(warning);
   }
 
-  /** For a standing condition. It warns once per code and subject, which by default is the key, job or backend. */
+  /**
+   * For a standing condition. It warns once per code and subject, which by default is the key, job or
+   * backend.
+   */
   warnOnce(warning: Warning, subject: string = warning.key ?? warning.job ?? warning.backend ?? ""): void {
     const subjects = this.#warned.get(warning.code) ?? new Set<string>();
     if (subjects.has(subject) || subjects.size >= MAX_SUBJECTS) return;
@@ -81,7 +87,10 @@ export class Reporter {
     return false;
   }
 
-  /** Warns if `error` is a violated invariant. Whatever catches it may otherwise take it for an ordinary fault. */
+  /**
+   * Warns if `error` is a violated invariant. Whatever catches it may otherwise take it for an ordinary
+   * fault.
+   */
   warnIfBug(error: unknown): void {
     if (!(error instanceof InvariantError)) return;
     const message = `${error.message}. Please report this bug`;
@@ -107,7 +116,10 @@ export class Reporter {
     return this.#observers.length > 0;
   }
 
-  /** Metrics use observers instead of events, because they need each lease itself, and none of an event's votes. */
+  /**
+   * Metrics use observers instead of events, because they need each lease itself, and none of an event's
+   * votes.
+   */
   notifyObservers(notify: (observer: LockObserver) => void): void {
     for (const observer of this.#observers) quietly(() => notify(observer));
   }
@@ -124,7 +136,9 @@ export class Reporter {
     this.warnIfBug(error);
   }
 
-  /** The one rule for passing trouble: say it once, until it has been quiet. Returns true if it is to be said. */
+  /**
+   * The one rule for passing trouble: say it once, until it has been quiet. Returns true if it is to be said.
+   */
   isNews(trouble: string): boolean {
     const [before, now] = [this.#troubleAt.get(trouble), this.#system.now()];
     const isOver = (at: Instant): boolean => elapsedMs(at, now) >= SAME_TROUBLE_MS;

@@ -3,12 +3,13 @@ import { isAfterEviction } from "../../protocol/metadata.js";
 
 /**
  * - "voting": it responded to the last request, and votes.
- * - "spare": it responded, and isn't a member. It stores locks, which only count towards the majority of the list.
+ * - "spare": it responded, and isn't a member. It stores locks, which only count towards the majority of the
+ *   list.
  * - "quarantined": it responded, but may have lost its data and doesn't vote yet.
- * - "faulty": it is unreachable or rejects locks, it belongs to another deployment, or it is the same server as
- *   another backend.
- * - "unknown": this locker hasn't seen it vote yet, has been waiting for its reply for seconds, or last saw a fault or
- *   quarantine that may have ended since.
+ * - "faulty": it is unreachable or rejects locks, it belongs to another deployment, or it is the same server
+ *   as another backend.
+ * - "unknown": this locker hasn't seen it vote yet, has been waiting for its reply for seconds, or last saw a
+ *   fault or quarantine that may have ended since.
  */
 export type BackendState = "voting" | "spare" | "quarantined" | "faulty" | "unknown";
 

@@ -45,7 +45,10 @@ export interface Warning {
   readonly error?: unknown;
 }
 
-/** For an application that has neither a listener nor a logger. Node's `--disable-warning=CODE` silences it. @internal */
+/**
+ * For an application that has neither a listener nor a logger. Node's `--disable-warning=CODE` silences it.
+ * @internal
+ */
 export function emitProcessWarning({ code, message, error }: Warning): void {
   process.emitWarning(message, { type: "QuorumLockWarning", code, detail: describeStack(error) });
 }

@@ -14,8 +14,8 @@ export interface DeadlineOptions {
 }
 
 /**
- * Calls `onOver` when the deadline has passed. After a stall it first lets the process read its sockets, so that
- * healthy backends aren't blamed for our own delay.
+ * Calls `onOver` when the deadline has passed. After a stall it first lets the process read its sockets, so
+ * that healthy backends aren't blamed for our own delay.
  */
 export class Deadline {
   readonly #system: System;

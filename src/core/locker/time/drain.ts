@@ -1,9 +1,9 @@
 /**
- * Decides which acquires a draining locker still serves. A running callback may need further locks, and its calls look like
- * anybody else's. So all calls are served until the leases from before the drain have ended.
+ * Decides which acquires a draining locker still serves. A running callback may need further locks, and its
+ * calls look like anybody else's. So all calls are served until the leases from before the drain have ended.
  *
- * A callback that starts in that time must be able to finish too. Only such callbacks are tracked with `AsyncLocalStorage`, which
- * slows down every promise in the process from its first use.
+ * A callback that starts in that time must be able to finish too. Only such callbacks are tracked with
+ * `AsyncLocalStorage`, which slows down every promise in the process from its first use.
  */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { createInterruption, type Interruption } from "./interruption.js";
@@ -56,7 +56,8 @@ export class Drain {
   runCallback<T, Held>(callback: (lease: Held) => T | Promise<T>, lease: Held): T | Promise<T> {
     if (this.#earlier === undefined || this.#closing.interrupted()) return callback(lease);
 
-    // A timer that the callback has started inherits this state, and must not keep taking locks after the callback has ended.
+    // A timer that the callback has started inherits this state, and must not keep taking locks after the
+    // callback has ended.
     const state = { isRunning: true };
     this.#lateCallback ??= new AsyncLocalStorage();
     return this.#lateCallback

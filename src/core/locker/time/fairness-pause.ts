@@ -1,9 +1,9 @@
 /**
- * Lets other hosts have a turn on backends without a wait queue. Their waiters only poll, so a host that locks a key
- * again right after releasing it would keep it until they time out.
+ * Lets other hosts have a turn on backends without a wait queue. Their waiters only poll, so a host that
+ * locks a key again right after releasing it would keep it until they time out.
  *
- * After a slice of holding time, this locker's waiting calls leave the key alone for a moment. A call that comes later
- * anyway loses nothing. Mutual exclusion doesn't depend on any of this.
+ * After a slice of holding time, this locker's waiting calls leave the key alone for a moment. A call that
+ * comes later anyway loses nothing. Mutual exclusion doesn't depend on any of this.
  */
 import { after, elapsedMs, type Instant, type System } from "../../protocol/time.js";
 import { fairnessPauseMs, SLOWEST_POLL_MS } from "../../protocol/backoff.js";
@@ -63,7 +63,10 @@ export class FairnessPause {
     if (use !== undefined && use.pauseMs > 0) use.pausedUntil = after(this.#system.now(), use.pauseMs);
   }
 
-  /** Leader candidates have no tickets on any backend. A leader that resigns and campaigns again must let one of them poll. */
+  /**
+   * Leader candidates have no tickets on any backend. A leader that resigns and campaigns again must let one
+   * of them poll.
+   */
   onResigned(key: string): void {
     const now = this.#system.now();
     for (const [each, until] of this.#resigned) if (until <= now) this.#resigned.delete(each);

@@ -26,8 +26,8 @@ interface Entry {
 }
 
 /**
- * The listeners are a linked list and not a `Set`. A busy locker adds and removes one for every attempt, and V8
- * retains whatever a `Set`'s old tables refer to until the next full garbage collection.
+ * The listeners are a linked list and not a `Set`. A busy locker adds and removes one for every attempt, and
+ * V8 retains whatever a `Set`'s old tables refer to until the next full garbage collection.
  */
 export function createInterruption(): InterruptionSource {
   const ring = { listener: () => undefined } as unknown as Entry;
@@ -88,8 +88,8 @@ export function anyOf(first: Interruption, second: Interruption): Interruption {
 const interruptions = new WeakMap<AbortSignal, Interruption>();
 
 /**
- * All waits on one signal share a single listener. Services pass their shutdown signal to every call, and Node
- * warns of a leak at the eleventh listener.
+ * All waits on one signal share a single listener. Services pass their shutdown signal to every call, and
+ * Node warns of a leak at the eleventh listener.
  */
 function interruptionOf(signal: AbortSignal): Interruption {
   const known = interruptions.get(signal);
@@ -115,7 +115,8 @@ function interruptionOf(signal: AbortSignal): Interruption {
 /** Its signal's listeners run in `context`, whoever aborts it. */
 export function createCallbackController(context: AsyncContext = currentContext()): AbortController {
   const controller = new AbortController();
-  // A callback passes its signal to everything that it awaits, and Node would warn of a leak at the eleventh listener.
+  // A callback passes its signal to everything that it awaits, and Node would warn of a leak at the eleventh
+  // listener.
   setMaxListeners(0, controller.signal);
   return {
     signal: controller.signal,
@@ -132,8 +133,8 @@ export interface LinkedSignal {
 }
 
 /**
- * `AbortSignal.any` would leak a kilobyte per call on a long-lived source. Node also never collects the signal that
- * it returns if a listener is left on it.
+ * `AbortSignal.any` would leak a kilobyte per call on a long-lived source. Node also never collects the
+ * signal that it returns if a listener is left on it.
  */
 export function linkSignals(...signals: readonly (AbortSignal | undefined)[]): LinkedSignal {
   const followed = signals.filter((signal) => signal !== undefined);

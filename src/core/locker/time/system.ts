@@ -15,16 +15,16 @@ import { processTurn } from "../../store/turn.js";
 
 /**
  * The monotonic clock stands still while the host is suspended, so a lease would seem valid long after it has
- * expired. The boot clock keeps running. If its lead grows by more than its resolution (10 ms on Linux), there was
- * a suspend.
+ * expired. The boot clock keeps running. If its lead grows by more than its resolution (10 ms on Linux),
+ * there was a suspend.
  */
 const MIN_SUSPEND_MS = 20;
 /** Without a boot clock, a forward jump of the wall clock by this much counts as a suspend. */
 const MIN_WALL_JUMP_MS = 100;
 /**
- * A reading of the boot clock is reused for this long, provided that the wall clock and the monotonic clock have
- * advanced equally. A suspend would move the wall clock too, unless that was also set back by the same amount.
- * Reading those two clocks costs a tenth as much as reading the boot clock.
+ * A reading of the boot clock is reused for this long, provided that the wall clock and the monotonic clock
+ * have advanced equally. A suspend would move the wall clock too, unless that was also set back by the same
+ * amount. Reading those two clocks costs a tenth as much as reading the boot clock.
  */
 const READING_GOOD_MS = 10;
 /** The tolerance for rounding, since the wall clock has whole milliseconds. */
@@ -33,7 +33,9 @@ const WALL_GRAIN_MS = 2;
 const OWNER_BYTES = 16;
 const OWNERS_BUFFERED = 256;
 
-/** A registered symbol, because an application may import its locker as an ES module, and require its jobs. */
+/**
+ * A registered symbol, because an application may import its locker as an ES module, and require its jobs.
+ */
 const IS_REAL = Symbol.for("quorum-lock.process-system");
 
 /** Shared by all lockers, so that token proposals are strictly increasing within the process. */
@@ -120,8 +122,8 @@ function createProcessSystem(): System {
 }
 
 /**
- * Linux exposes the boot clock as a file. Reading it through an open descriptor takes 1.6 µs, against 5 µs for
- * `os.uptime()`, and every acquire needs a reading.
+ * Linux exposes the boot clock as a file. Reading it through an open descriptor takes 1.6 µs, against 5 µs
+ * for `os.uptime()`, and every acquire needs a reading.
  */
 function bootClock(): () => number {
   let file: number;
@@ -160,8 +162,8 @@ function bootClockSuspension(): () => number {
 }
 
 /**
- * A slower reading is repeated. A stall between reading the two clocks would make the next reading look like a
- * suspend.
+ * A slower reading is repeated. A stall between reading the two clocks would make the next reading look like
+ * a suspend.
  */
 const MAX_READING_MS = 5;
 const MAX_READINGS = 10;

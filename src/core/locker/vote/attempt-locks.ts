@@ -1,12 +1,12 @@
 /**
- * Tracks where an attempt may have left locks, so that all of them are released, whatever order the requests arrive
- * in.
+ * Tracks where an attempt may have left locks, so that all of them are released, whatever order the requests
+ * arrive in.
  *
  * A lock that nobody releases is an orphan, and blocks its key for a whole TTL. Two rules prevent that:
  *
  * 1. A request lives as long as its caller (`store/caller.ts`). After the release, it writes nothing more.
- * 2. A write that had already left may be overtaken by the release. So a request that may have created the lock,
- *    and ends after the release was sent, is followed by another release.
+ * 2. A write that had already left may be overtaken by the release. So a request that may have created the
+ *    lock, and ends after the release was sent, is followed by another release.
  *
  * Each release is repeated until the backend acknowledges it (`endpoint/retry-queue.ts`).
  */
@@ -22,17 +22,17 @@ import type { Ticket } from "../../protocol/key-queue.js";
  * What may still happen to an attempt's locks. The stages follow each other in this order.
  *
  * - "live": requests may create and extend them.
- * - "ended": the lease is over, so no further request may create a lock. Those that exist must stay, since the callback may
- *   still be running. If a late reply released them, the next holder could start alongside that callback, long before the TTL
- *   that was meant to cover it had ended.
+ * - "ended": the lease is over, so no further request may create a lock. Those that exist must stay, since
+ *   the callback may still be running. If a late reply released them, the next holder could start alongside
+ *   that callback, long before the TTL that was meant to cover it had ended.
  * - "released": the attempt has failed, or the holder has released the lease. The release has been sent, so
  *   any further grant must be released too.
  */
 export type Stage = "live" | "ended" | "released";
 
 /**
- * The locks that one attempt may have left on the backends. This is all that a lease keeps of its attempt. It must
- * stay small, because a process may hold a hundred thousand leases.
+ * The locks that one attempt may have left on the backends. This is all that a lease keeps of its attempt. It
+ * must stay small, because a process may hold a hundred thousand leases.
  */
 export interface AttemptLocks {
   readonly key: string;
@@ -41,16 +41,24 @@ export interface AttemptLocks {
   longestTtlMs: number;
   /** The endpoints that never got a request that could create the lock, and so need no release. */
   untouched: EndpointSet;
-  /** The members that hedging skipped at first. Undefined if there are none, or if they may no longer be asked. */
+  /**
+   * The members that hedging skipped at first. Undefined if there are none, or if they may no longer be
+   * asked.
+   */
   deferral: Deferral | undefined;
-  /** An extension has been sent. It can create the lock on any member, whatever became of the acquire there. */
+  /**
+   * An extension has been sent. It can create the lock on any member, whatever became of the acquire there.
+   */
   extended: boolean;
   /** The attempt has failed without meeting a rival, so its locks must not pass for a holder's. */
   mayPassForHolder: boolean;
   stage: Stage;
   /** The latest release to each endpoint. Undefined until one is sent. */
   releases: Promise<unknown>[] | undefined;
-  /** When the lock that each endpoint has confirmed expires, or NaN if it has confirmed none. Read it with {@link confirmation}. */
+  /**
+   * When the lock that each endpoint has confirmed expires, or NaN if it has confirmed none. Read it with
+   * {@link confirmation}.
+   */
   readonly confirmedUntil: number[];
   /** The incarnation that gave each of those confirmations. */
   readonly confirmedBy: (string | undefined)[];
@@ -95,8 +103,8 @@ export function recordConfirmation(
 }
 
 /**
- * Records an extension by the renewal worker. The worker doesn't say which members confirmed it, so this assumes
- * that every member that had confirmed the lock before has done so again.
+ * Records an extension by the renewal worker. The worker doesn't say which members confirmed it, so this
+ * assumes that every member that had confirmed the lock before has done so again.
  */
 export function recordWorkerConfirmation({ confirmedUntil }: AttemptLocks, expiresBy: Instant): void {
   confirmedUntil.forEach((before, index) => {
@@ -112,7 +120,8 @@ export function confirmation(locks: AttemptLocks, index: number): Confirmation |
 
 /** A release that is retried until the backend acknowledges it, or until the lock must have expired. */
 export function releaseDelivery(system: System, locks: AttemptLocks, ticket?: Ticket): Delivery {
-  // A grant takes a waiter out of the queue, and its ticket puts it back. By the time of a retry, it may have left.
+  // A grant takes a waiter out of the queue, and its ticket puts it back. By the time of a retry, it may have
+  // left.
   let unsentTicket = ticket;
   return {
     id: `release ${locks.owner}`,

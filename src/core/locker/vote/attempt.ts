@@ -1,12 +1,12 @@
 /**
- * One attempt to lock a key. It sends an acquire to the backends, counts their replies (`protocol/tally.ts`), raises
- * the counters of those that granted less than the token, and settles as soon as the verdict is known.
+ * One attempt to lock a key. It sends an acquire to the backends, counts their replies (`protocol/tally.ts`),
+ * raises the counters of those that granted less than the token, and settles as soon as the verdict is known.
  *
  * The terms, such as fence, spare and long lock, are in the glossary of `docs/internals/architecture.md`.
  *
- * `fan-out.ts` decides whom to ask, and when a waiter must leave the key to another. `split-brain-check.ts` can delay or
- * forbid a win, and `straggler-wait.ts` can delay a loss or concede early. After a loss, the votes are released (`attempt-locks.ts`), and `recovery.ts` prepares
- * the servers for the next attempt.
+ * `fan-out.ts` decides whom to ask, and when a waiter must leave the key to another. `split-brain-check.ts`
+ * can delay or forbid a win, and `straggler-wait.ts` can delay a loss or concede early. After a loss, the
+ * votes are released (`attempt-locks.ts`), and `recovery.ts` prepares the servers for the next attempt.
  */
 import type { AcquireReply, AcquireRequest, BackendSession, Ticket, Caller } from "../../store/backend.js";
 import {
@@ -56,32 +56,48 @@ export interface AttemptRequest {
   readonly ttlMs: number;
   /** The time limit. */
   readonly deadlineMs: number;
-  /** Asked at the time limit: how much longer a busy server gets. That never makes a vote count for longer. */
+  /**
+   * Asked at the time limit: how much longer a busy server gets. That never makes a vote count for longer.
+   */
   readonly moreMs: () => number;
   /** See `protocol/deadlines.ts`. */
   readonly lateVoteMs: number;
   readonly approach: Approach;
   readonly ticket?: Ticket | undefined;
-  /** How much longer the caller will wait. It limits the ticket, and tells `straggler-wait.ts` whether a retry will follow. */
+  /**
+   * How much longer the caller will wait. It limits the ticket, and tells `straggler-wait.ts` whether a retry
+   * will follow.
+   */
   readonly waitLeftMs: number;
-  /** Called for each backend that replies "held" after a win or a cancellation, because the ticket is then in its wait queue. */
+  /**
+   * Called for each backend that replies "held" after a win or a cancellation, because the ticket is then in
+   * its wait queue.
+   */
   readonly onHeldLate?: ((endpoint: Endpoint) => void) | undefined;
-  /** Called when a quorum has replied, and for each raise that the attempt needs, even if they came too late to count. */
+  /**
+   * Called when a quorum has replied, and for each raise that the attempt needs, even if they came too late
+   * to count.
+   */
   readonly onAnswered?: (now: Instant) => void;
 }
 
 /**
- * An attempt leaves "voting" exactly once, and that settles its outcome. Replies keep arriving in every phase.
+ * An attempt leaves "voting" exactly once, and that settles its outcome. Replies keep arriving in every
+ * phase.
  *
- * - voting → won: a quorum stores the token in time, and the split-brain check agrees. Later grants join the lease.
- * - voting → lost: a quorum is out of reach, the deadline has passed, the attempt concedes to a rival, or it must be
- *   retried because the membership has changed or was repaired. All grants, including later ones, are released.
- * - voting → canceled: the caller has aborted, or the locker is closing. This is like "lost", but the caller also gives
- *   up its place in the wait queues.
+ * - voting → won: a quorum stores the token in time, and the split-brain check agrees. Later grants join the
+ *   lease.
+ * - voting → lost: a quorum is out of reach, the deadline has passed, the attempt concedes to a rival, or it
+ *   must be retried because the membership has changed or was repaired. All grants, including later ones, are
+ *   released.
+ * - voting → canceled: the caller has aborted, or the locker is closing. This is like "lost", but the caller
+ *   also gives up its place in the wait queues.
  */
 type Phase = "voting" | "won" | "lost" | "canceled";
 
-/** An "outdated" attempt relied on a membership that has since changed or been repaired. It counts as lost. */
+/**
+ * An "outdated" attempt relied on a membership that has since changed or been repaired. It counts as lost.
+ */
 type Failure = "lost" | "outdated" | "canceled";
 
 /** Starts as soon as it is constructed. Each attempt has its own owner and its own proposal for the token. */
@@ -166,7 +182,10 @@ export class RunningAttempt implements Caller, Undecided, EndpointRequest<Acquir
     return this.#phase === "lost" || this.#phase === "canceled";
   }
 
-  /** A grant is still welcome after the win, but a slow member's queue must not grow while the others run ahead. */
+  /**
+   * A grant is still welcome after the win, but a slow member's queue must not grow while the others run
+   * ahead.
+   */
   hasGivenUp(): boolean {
     if (this.#locks.stage === "released") return true;
     return (
@@ -177,7 +196,9 @@ export class RunningAttempt implements Caller, Undecided, EndpointRequest<Acquir
 
   // Sending
 
-  /** After the release has been sent, repeating the acquire would leave a lock behind that nobody releases. */
+  /**
+   * After the release has been sent, repeating the acquire would leave a lock behind that nobody releases.
+   */
   get repeats(): boolean {
     return this.#locks.stage === "live";
   }
@@ -217,7 +238,8 @@ export class RunningAttempt implements Caller, Undecided, EndpointRequest<Acquir
     if (membership.quorumConfig !== this.#quorumConfig) this.#onQuorumConfigChange(membership.quorumConfig);
 
     if (reply.kind === "granted" && locks.stage !== "live") return this.#release(endpoint);
-    // The caller's request to leave may have overtaken this acquire. A freed key would then be reserved for nobody.
+    // The caller's request to leave may have overtaken this acquire. A freed key would then be reserved for
+    // nobody.
     if (reply.kind === "held" && this.#phase === "canceled") this.#request.onHeldLate?.(endpoint);
     if (reply.kind === "held" && this.#phase === "won") {
       this.#splitBrainCheck.onHeldLate(answer, endpoint, countedUnder);
@@ -230,8 +252,8 @@ export class RunningAttempt implements Caller, Undecided, EndpointRequest<Acquir
   }
 
   /**
-   * Suppose A and B granted an earlier attempt too late, and its releases are slow too. This attempt has a new
-   * owner, so both refuse it. If that counted as "held", the caller would skip work that nobody is doing.
+   * Suppose A and B granted an earlier attempt too late, and its releases are slow too. This attempt has a
+   * new owner, so both refuse it. If that counted as "held", the caller would skip work that nobody is doing.
    */
   #doubtAbout({ kind }: AcquireReply, endpoint: Endpoint): BackendError | undefined {
     if (kind !== "held") return undefined;
@@ -250,7 +272,8 @@ export class RunningAttempt implements Caller, Undecided, EndpointRequest<Acquir
     const { membership, system } = this.#core;
     membership.failed(endpoint, fault);
     const locks = this.#locks;
-    // An acquire that had no effect needs no release, unless an extension may have created the lock in the meantime.
+    // An acquire that had no effect needs no release, unless an extension may have created the lock in the
+    // meantime.
     if (fault.effect === "unknown") this.#release(endpoint);
     else if (!locks.extended) locks.untouched = add(locks.untouched, endpoint.index);
 
@@ -260,7 +283,10 @@ export class RunningAttempt implements Caller, Undecided, EndpointRequest<Acquir
     this.#advance(endpoint, now);
   }
 
-  /** A busy server keeps working on an acquire after its connection is gone, and no reply tells us when the lock appears. */
+  /**
+   * A busy server keeps working on an acquire after its connection is gone, and no reply tells us when the
+   * lock appears.
+   */
   onUnanswered(endpoint: Endpoint): void {
     const [{ system }, locks] = [this.#core, this.#locks];
     for (const delayMs of LATE_RELEASE_DELAYS_MS)
@@ -270,7 +296,8 @@ export class RunningAttempt implements Caller, Undecided, EndpointRequest<Acquir
   }
 
   #onRaised(endpoint: Endpoint, fence: bigint, vote: RaiseVote): void {
-    // Under a backlog, the backends clamp a proposal differently, and it is this second round that makes attempts late.
+    // Under a backlog, the backends clamp a proposal differently, and it is this second round that makes
+    // attempts late.
     if (vote !== "fault" && this.#phase !== "won") this.#request.onAnswered?.(this.#core.system.now());
     this.#tally = countRaise(this.#tally, endpoint.index, vote);
     if (vote === "refused") {
@@ -295,7 +322,9 @@ export class RunningAttempt implements Caller, Undecided, EndpointRequest<Acquir
     else this.#decide(now);
   }
 
-  /** Raises a backend's counter to the token. On the wire, that is an extension by 0 ms of this very grant. */
+  /**
+   * Raises a backend's counter to the token. On the wire, that is an extension by 0 ms of this very grant.
+   */
   #raise(index: number, token: bigint): void {
     const endpoint = this.#core.endpoints[index];
     const reply = this.#answers.all[index];
@@ -314,8 +343,8 @@ export class RunningAttempt implements Caller, Undecided, EndpointRequest<Acquir
   }
 
   /**
-   * Records that a backend has the lock and stores the token. `mayHeal` later needs to know when, and in which
-   * incarnation.
+   * Records that a backend has the lock and stores the token. `mayHeal` later needs to know when, and in
+   * which incarnation.
    */
   #confirm(index: number): void {
     const reply = this.#answers.all[index];
@@ -357,9 +386,9 @@ export class RunningAttempt implements Caller, Undecided, EndpointRequest<Acquir
   }
 
   /**
-   * Settles without waiting for anything else. If the host was suspended, the grants may have expired long ago, so
-   * the verdict is checked again on the clock that notices a suspend. That clock is too expensive to read for every
-   * reply.
+   * Settles without waiting for anything else. If the host was suspended, the grants may have expired long
+   * ago, so the verdict is checked again on the clock that notices a suspend. That clock is too expensive to
+   * read for every reply.
    */
   #conclude(): void {
     if (verdict(this.#tally, this.#core.system.nowIncludingSuspend()) === "won" && this.#mayWin())
@@ -374,7 +403,10 @@ export class RunningAttempt implements Caller, Undecided, EndpointRequest<Acquir
     );
   }
 
-  /** Checks the lease's invariants, so that a bug in this library fails the attempt instead of granting a lock. */
+  /**
+   * Checks the lease's invariants, so that a bug in this library fails the attempt instead of granting a
+   * lock.
+   */
   #isSound(): boolean {
     return this.#core.reporter.isSound(this.#locks.key, {
       token: this.#tally.token ?? 0n,
@@ -455,14 +487,16 @@ export class RunningAttempt implements Caller, Undecided, EndpointRequest<Acquir
     });
   }
 
-  /** Releases what an acquire may have locked. The locks of a lease that is live or lost stay: see `Stage`. */
+  /**
+   * Releases what an acquire may have locked. The locks of a lease that is live or lost stay: see `Stage`.
+   */
   #release(endpoint: Endpoint, ticket?: Ticket): void {
     if (this.#locks.stage !== "released") return;
     const send = (): Promise<unknown> =>
       endpoint.deliver(releaseDelivery(this.#core.system, this.#locks, ticket));
 
-    // If an earlier release has found the lock, another would only add to the backlog that made the grant late.
-    // But after a second acquire or an extension, that release may have found the other request's lock.
+    // If an earlier release has found the lock, another would only add to the backlog that made the grant
+    // late. But after a second acquire or an extension, that release may have found the other request's lock.
     const isGone = (reply: unknown): boolean =>
       reply === "released" && !this.#hasAskedTwice && !this.#locks.extended;
     const releases = (this.#locks.releases ??= []);
@@ -492,7 +526,8 @@ export class RunningAttempt implements Caller, Undecided, EndpointRequest<Acquir
     if (ticket === undefined) return undefined;
 
     const leftMs = waitLeftMs - elapsedMs(this.#startedAt, now);
-    // Backends count in whole milliseconds, so they wouldn't agree on whether a shorter ticket is still valid.
+    // Backends count in whole milliseconds, so they wouldn't agree on whether a shorter ticket is still
+    // valid.
     return leftMs >= 1 ? { ...ticket, waitsMs: Math.min(ticket.waitsMs, leftMs) } : undefined;
   }
 
@@ -520,6 +555,9 @@ function mayHaveGranted(answer: AcquireReply | BackendError | undefined): boolea
   return answer instanceof BackendError || answer?.kind === "granted";
 }
 
-/** Counted from the fault. Few, since the server is probably overloaded. A lock that appears even later expires. */
+/**
+ * Counted from the fault. Few, since the server is probably overloaded. A lock that appears even later
+ * expires.
+ */
 const LATE_RELEASE_DELAYS_MS = [250, 1_000, 4_000];
 const FAULT = { kind: "fault" } as const;

@@ -31,7 +31,10 @@ export interface ExtensionRequest {
   readonly lateVoteMs: number;
   /** Called if the deadline has passed, but a late vote may still count. */
   readonly onOverdue?: (outcome: Pick<ExtensionOutcome, "votes">) => void;
-  /** Read before the first request. The new validity counts from here, because no backend can have started earlier. */
+  /**
+   * Read before the first request. The new validity counts from here, because no backend can have started
+   * earlier.
+   */
   readonly sentAt: Instant;
   readonly validUntil: Instant;
 }
@@ -43,7 +46,10 @@ export function extendEverywhere(core: LockerCore, request: ExtensionRequest): P
 
 class RunningExtension implements Caller, EndpointRequest<ExtendReply> {
   readonly kind = "extend";
-  /** An extension can take several round trips. If each waited in a queue, new callers could cost a holder its lease. */
+  /**
+   * An extension can take several round trips. If each waited in a queue, new callers could cost a holder its
+   * lease.
+   */
   readonly isUrgent = true;
   readonly #core: LockerCore;
   readonly #request: ExtensionRequest;
@@ -56,7 +62,10 @@ class RunningExtension implements Caller, EndpointRequest<ExtendReply> {
   readonly #wasSpare: readonly boolean[];
   readonly #answers: Answers<ExtendReply>;
   readonly #votes: (ExtendVote | undefined)[];
-  /** The endpoints that replied without a member's vote. Their locks only count towards the majority of the list. */
+  /**
+   * The endpoints that replied without a member's vote. Their locks only count towards the majority of the
+   * list.
+   */
   #nonVoters: EndpointSet = NO_ENDPOINTS;
   #deadline: Deadline | undefined;
   #isOverdue = false;
@@ -89,7 +98,10 @@ class RunningExtension implements Caller, EndpointRequest<ExtendReply> {
     for (const endpoint of this.#core.endpoints) endpoint.send(this);
   }
 
-  /** Returns the time for which a vote still counts. The holder learns of the risk now, and not only after that time. */
+  /**
+   * Returns the time for which a vote still counts. The holder learns of the risk now, and not only after
+   * that time.
+   */
   #awaitLateVote(): number {
     const { sentAt, lateVoteMs, onOverdue } = this.#request;
     const leftMs = lateVoteMs - elapsedMs(sentAt, this.#core.system.now());
@@ -106,8 +118,8 @@ class RunningExtension implements Caller, EndpointRequest<ExtendReply> {
   }
 
   /**
-   * Recounts the replies under the new membership. A mix of votes under two memberships may be a quorum of neither.
-   * An attempt would start over here, but an extension may not have the time.
+   * Recounts the replies under the new membership. A mix of votes under two memberships may be a quorum of
+   * neither. An attempt would start over here, but an extension may not have the time.
    */
   #onQuorumConfigChange(): void {
     const { membership } = this.#core;
@@ -121,7 +133,9 @@ class RunningExtension implements Caller, EndpointRequest<ExtendReply> {
     }
   }
 
-  /** After the release has been sent, repeating the extension could leave a lock behind that nobody releases. */
+  /**
+   * After the release has been sent, repeating the extension could leave a lock behind that nobody releases.
+   */
   get repeats(): boolean {
     return this.#request.locks.stage === "live";
   }
@@ -134,8 +148,8 @@ class RunningExtension implements Caller, EndpointRequest<ExtendReply> {
   }
 
   /**
-   * A spare only keeps a long lock for as long as the lease lasts. During a rollout, a process that doesn't list the spares
-   * may release a detached lock, and they would block its key for up to a day.
+   * A spare only keeps a long lock for as long as the lease lasts. During a rollout, a process that doesn't
+   * list the spares may release a detached lock, and they would block its key for up to a day.
    */
   #ttlMsOn({ index }: Endpoint): number {
     const { ttlMs } = this.#request;
@@ -186,7 +200,8 @@ class RunningExtension implements Caller, EndpointRequest<ExtendReply> {
     const { size, quorum, listMajority, twins } = this.#quorumConfig;
     const { sentAt, validUntil, lateVoteMs } = this.#request;
     const votes = this.#votes;
-    // An endpoint may turn out to be a duplicate or a twin after its vote was counted, and no member may vote twice.
+    // An endpoint may turn out to be a duplicate or a twin after its vote was counted, and no member may vote
+    // twice.
     for (const { index, duplicateOf } of endpoints) {
       if (votes[index] === undefined) continue;
       if (duplicateOf !== undefined) votes[index] = "fault";
@@ -201,8 +216,8 @@ class RunningExtension implements Caller, EndpointRequest<ExtendReply> {
     const extension = { rule, size, validUntil, confirmBefore, votes };
     let verdict = extensionVerdict(extension, now);
 
-    // The lease may have expired while the host was suspended. The clock that notices this is expensive, so only a
-    // success is checked against it.
+    // The lease may have expired while the host was suspended. The clock that notices this is expensive, so
+    // only a success is checked against it.
     if (verdict === "extended") verdict = extensionVerdict(extension, system.nowIncludingSuspend());
     if (verdict !== "pending") this.#settle(verdict === "expired" ? "over" : verdict);
   }

@@ -1,20 +1,23 @@
 /**
- * Whom an attempt asks, when, and who gets its ticket. To a backend, none of this differs from a slow network or a caller
- * that gives up, so no safety rule depends on it.
+ * Whom an attempt asks, when, and who gets its ticket. To a backend, none of this differs from a slow network
+ * or a caller that gives up, so no safety rule depends on it.
  *
- * 1. **An attempt first asks only a quorum,** if `endpoint/hedging.ts` finds one that is near and healthy. It asks the deferred
- *    members at once if it loses a vote, and a little later if it is still undecided. After a win, they only get a copy
- *    if the lock lasts.
- * 2. **A waiter's quorum includes every cheap wait queue, and no costly one.** On Redis, etcd and memcached, that keeps etcd out of a
- *    busy key's path. If there is no such quorum, the waiter asks all members, and joins every queue. A queue that hadn't
- *    seen all tickets would give turns in another order: on three Redis servers, waits took 30 times as long.
- * 3. **A waiter doesn't go around the queues that have refused it.** Suppose A reserves the key for an older waiter, and B has no
- *    queue. With C's vote, every newcomer would overtake that waiter.
- * 4. **Where the cheap queues fail to keep the order, waiters use all queues,** so that a majority stays enough. There are
- *    three signs of that:
- *    - No quorum backs A's refusal, even after a moment. A may have an orphan, or a waiter that can reach nobody else.
+ * 1. **An attempt first asks only a quorum,** if `endpoint/hedging.ts` finds one that is near and healthy. It
+ *    asks the deferred members at once if it loses a vote, and a little later if it is still undecided. After
+ *    a win, they only get a copy if the lock lasts.
+ * 2. **A waiter's quorum includes every cheap wait queue, and no costly one.** On Redis, etcd and memcached,
+ *    that keeps etcd out of a busy key's path. If there is no such quorum, the waiter asks all members, and
+ *    joins every queue. A queue that hadn't seen all tickets would give turns in another order: on three
+ *    Redis servers, waits took 30 times as long.
+ * 3. **A waiter doesn't go around the queues that have refused it.** Suppose A reserves the key for an older
+ *    waiter, and B has no queue. With C's vote, every newcomer would overtake that waiter.
+ * 4. **Where the cheap queues fail to keep the order, waiters use all queues,** so that a majority stays
+ *    enough. There are three signs of that:
+ *    - No quorum backs A's refusal, even after a moment. A may have an orphan, or a waiter that can reach
+ *      nobody else.
  *    - A gives a waiter its turn, but a host that didn't heed A has taken B and C.
- *    - C's queue has an older waiter than the one that has just won. Its host may be cut off from A (`wait/order-check.ts`).
+ *    - C's queue has an older waiter than the one that has just won. Its host may be cut off from A
+ *      (`wait/order-check.ts`).
  */
 import type { AcquireReply } from "../../store/backend.js";
 import { isEnough } from "../../protocol/quorum.js";
@@ -63,12 +66,16 @@ export class CallFanOut {
     return hasTicket ? "all" : "quorum";
   }
 
-  /** Applies rule 4 to a waiter's loss. Returns how long the waiter may sleep at most, since no wake-up may come. */
+  /**
+   * Applies rule 4 to a waiter's loss. Returns how long the waiter may sleep at most, since no wake-up may
+   * come.
+   */
   afterLoss(trouble: QueueTrouble, { ofCall }: Wait): number {
     // A waiter that went back to the cheap queues would be bypassed again.
     if (this.#trouble === "bypassed") return Infinity;
 
-    // This counts from the call's start. If the calls in the local queue spent this time one by one, they would time out.
+    // This counts from the call's start. If the calls in the local queue spent this time one by one, they
+    // would time out.
     const heedMs = Math.min(MAX_HEED_MS, HEED_FRACTION * ofCall.limitMs) - ofCall.waitedMs();
     if (trouble === "unbacked" && heedMs > 0) return heedMs;
 
@@ -132,7 +139,10 @@ export class AttemptFanOut implements Hedged {
     return this.#keepers === NO_ENDPOINTS ? complement(NO_ENDPOINTS) : this.#keepers;
   }
 
-  /** The first quorum has no vote to spare, so one lost vote means that the deferred members are needed, unless rule 3 may apply. */
+  /**
+   * The first quorum has no vote to spare, so one lost vote means that the deferred members are needed,
+   * unless rule 3 may apply.
+   */
   onVote({ states }: Tally): void {
     if (this.#locks.deferral?.attempt === undefined) return;
 
@@ -177,9 +187,9 @@ export class AttemptFanOut implements Hedged {
   }
 
   /**
-   * For a member that has replied "held" after the win. Returns true if it was deferred, and will be asked again. Its lock or
-   * reservation belongs to a rival attempt that has lost, and will soon be released. Without a retry, the lease would be one
-   * member short for its whole life.
+   * For a member that has replied "held" after the win. Returns true if it was deferred, and will be asked
+   * again. Its lock or reservation belongs to a rival attempt that has lost, and will soon be released.
+   * Without a retry, the lease would be one member short for its whole life.
    */
   asksAgain(endpoint: Endpoint): boolean {
     const locks = this.#locks;

@@ -35,17 +35,32 @@ export interface LostAttempt {
   /** The endpoints whose wait queues the attempt has used. */
   readonly queues: EndpointSet;
   readonly queueTrouble: QueueTrouble;
-  /** If grants came in, and only the time limit kept them from winning: how long the attempt had taken by then. */
+  /**
+   * If grants came in, and only the time limit kept them from winning: how long the attempt had taken by
+   * then.
+   */
   readonly tooLateMs: number | undefined;
-  /** How long after its time limit the attempt ended. It is negative or about 0 unless the process was blocked. */
+  /**
+   * How long after its time limit the attempt ended. It is negative or about 0 unless the process was
+   * blocked.
+   */
   readonly overrunMs: number;
-  /** True if the endpoint has granted by now, or has failed and so may have. Either way, it was sent a release. */
+  /**
+   * True if the endpoint has granted by now, or has failed and so may have. Either way, it was sent a
+   * release.
+   */
   readonly mayHaveGranted: (endpoint: Endpoint) => boolean;
-  /** Resolves when a quorum has answered the acquire and its release, or all requests have ended. Sends nothing. */
+  /**
+   * Resolves when a quorum has answered the acquire and its release, or all requests have ended. Sends
+   * nothing.
+   */
   readonly released: () => Promise<unknown>;
   /** An error that keeps this locker from getting any lock, so that retrying is pointless. */
   readonly problem: QuorumLockError | undefined;
-  /** A bootstrap or repair that the attempt has started. More backends can vote once it resolves, so a retry needs no backoff. */
+  /**
+   * A bootstrap or repair that the attempt has started. More backends can vote once it resolves, so a retry
+   * needs no backoff.
+   */
   readonly recovery: Promise<unknown> | undefined;
 }
 
@@ -56,8 +71,8 @@ export function isRefusal({ tally }: LostAttempt): boolean {
 }
 
 /**
- * True if only the time limit kept an attempt from winning. The first late grant already settles the attempt, so the
- * backends that haven't replied count as granting.
+ * True if only the time limit kept an attempt from winning. The first late grant already settles the attempt,
+ * so the backends that haven't replied count as granting.
  */
 export function wasTooLate({ rule, winBefore }: Tally, votes: readonly VoteReport[], now: Instant): boolean {
   if (now < winBefore || !votes.some(({ vote }) => vote === "granted")) return false;

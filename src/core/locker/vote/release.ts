@@ -4,7 +4,8 @@
  *
  * "Released" means that the next caller can have the key, even if this process exits at once. Suppose A and B
  * have the lock, and C is down. After A's reply, a majority lacks the lock, but the next caller needs B too.
- * So a member that never had the lock only stands in for one whose reply is overdue, and only if it is voting.
+ * So a member that never had the lock only stands in for one whose reply is overdue, and only if it is
+ * voting.
  */
 import type { BackendSession, ReleaseReply } from "../../store/backend.js";
 import type { Timer } from "../../protocol/time.js";
@@ -86,7 +87,8 @@ class RunningRelease implements EndpointRequest<ReleaseReply> {
     if (reply === "released") {
       if (this.#mayBeMember(endpoint)) this.#released.push(endpoint);
     } else {
-      // A new process also asks the endpoints that it knows nothing about, and those need not have had the lock.
+      // A new process also asks the endpoints that it knows nothing about, and those need not have had the
+      // lock.
       if (this.#mayBeMember(endpoint) && this.#core.membership.view.isMember(endpoint.index)) this.#denied++;
     }
     this.#decide();
@@ -105,7 +107,8 @@ class RunningRelease implements EndpointRequest<ReleaseReply> {
 
   #decide(): void {
     const { quorum, size, listMajority } = this.#quorumConfig;
-    // The next holder also needs a majority of the list, so "released" must not leave the lock on too many spares.
+    // The next holder also needs a majority of the list, so "released" must not leave the lock on too many
+    // spares.
     const free = this.#core.endpoints.length - this.#pending - this.#faults;
     if (this.#countFreeMembers() >= quorum && free >= listMajority) this.#settle("released");
     // So many members lacked the lock that the lease can't have had a quorum any more.
@@ -136,9 +139,10 @@ class RunningRelease implements EndpointRequest<ReleaseReply> {
 const LAST_RELEASE_MS = 100;
 
 /**
- * Gives a call's last releases a moment to arrive before the call settles. Its thread may block or sleep afterwards, and
- * a release that hadn't left yet would hold its key until it expired. A lease that the call has won hardly ages meanwhile.
- * It doesn't wait for servers that hang, since that is when a caller relies on its signal.
+ * Gives a call's last releases a moment to arrive before the call settles. Its thread may block or sleep
+ * afterwards, and a release that hadn't left yet would hold its key until it expired. A lease that the call
+ * has won hardly ages meanwhile. It doesn't wait for servers that hang, since that is when a caller relies on
+ * its signal.
  */
 export async function awaitBriefly(
   core: LockerCore,

@@ -1,16 +1,17 @@
 /**
  * Keeps an attempt from winning a key that another deployment has granted on one of our members.
  *
- * Suppose the members are A, B and C, and A restarts empty. A client whose stale list names only A bootstraps it, and
- * takes a lock there. B and C are still a quorum, so by the tally alone we would grant the same key to a second holder.
- * Three rules prevent that:
+ * Suppose the members are A, B and C, and A restarts empty. A client whose stale list names only A bootstraps
+ * it, and takes a lock there. B and C are still a quorum, so by the tally alone we would grant the same key
+ * to a second holder. Three rules prevent that:
  *
  * 1. Wait. An attempt that has its quorum briefly waits for members that haven't been heard from lately
- *    ({@link SplitBrainCheck.delaysWin}). If A's reply comes later still and shows another holder, the lease is
- *    revoked ({@link SplitBrainCheck.onHeldLate}).
+ *    ({@link SplitBrainCheck.delaysWin}). If A's reply comes later still and shows another holder, the lease
+ *    is revoked ({@link SplitBrainCheck.onHeldLate}).
  * 2. Repair first. If A's reply shows that it lacks our membership, the attempt installs it and starts over.
- * 3. Respect A's locks. Reclaiming A quarantines it, so the stale client gets no new locks there. Those that it has
- *    block our attempts until they are gone, although A has no vote ({@link SplitBrainCheck.allowsWin}).
+ * 3. Respect A's locks. Reclaiming A quarantines it, so the stale client gets no new locks there. Those that
+ *    it has block our attempts until they are gone, although A has no vote
+ *    ({@link SplitBrainCheck.allowsWin}).
  */
 import type { AcquireReply, KeyRecord } from "../../store/backend.js";
 import type { Membership } from "../../protocol/membership.js";
@@ -37,8 +38,9 @@ export class SplitBrainCheck {
   readonly #attempt: CheckedAttempt;
   readonly #fanOut: Hedged;
   /**
-   * The known spares when the attempt began. They store our locks but not our membership, so after a restart from a
-   * snapshot, locks that we have long released would look like another deployment's, and revoke good leases.
+   * The known spares when the attempt began. They store our locks but not our membership, so after a restart
+   * from a snapshot, locks that we have long released would look like another deployment's, and revoke good
+   * leases.
    */
   readonly #isSpare: readonly boolean[];
   /** The endpoints that have replied to this attempt. */
@@ -61,8 +63,8 @@ export class SplitBrainCheck {
   /**
    * Records a reply, and returns it as the tally should count it.
    *
-   * A lock that may be another deployment's lease makes the reply count as "held". It is remembered on the endpoint, so
-   * that it also blocks later attempts whose quorum is faster than this server.
+   * A lock that may be another deployment's lease makes the reply count as "held". It is remembered on the
+   * endpoint, so that it also blocks later attempts whose quorum is faster than this server.
    */
   record(reply: AcquireReply, { index, suspectLocks }: Endpoint, now: Instant): AcquireReply {
     const { view } = this.#core.membership;
@@ -84,8 +86,8 @@ export class SplitBrainCheck {
     // A known spare can clear an earlier suspicion, but raises no new one.
     if (this.#isSpare[index] === true && !view.isMember(index)) return reply;
 
-    // However long the lock lasts, its lease ends within one quarantine. If the server now went down, the whole TTL
-    // would keep a healthy quorum from granting the key for up to a day.
+    // However long the lock lasts, its lease ends within one quarantine. If the server now went down, the
+    // whole TTL would keep a healthy quorum from granting the key for up to a day.
     const leasedMs = Math.min(lockedMs, this.#core.resolved.deployment.quarantineMs);
     suspectLocks.set(this.#locks.key, after(now, leasedMs));
     return { kind: "held", remainingMs: lockedMs, identity: reply.identity };
@@ -106,7 +108,10 @@ export class SplitBrainCheck {
     return hasSuspectLocks(replier, view.quorumConfig.membership);
   }
 
-  /** For an attempt that has its quorum. Returns true if it must first repair members, or wait for more replies. */
+  /**
+   * For an attempt that has its quorum. Returns true if it must first repair members, or wait for more
+   * replies.
+   */
   delaysWin(tally: Tally, startedAt: Instant, now: Instant): boolean {
     const unrepaired = this.#repliedWithoutMembership(now);
     if (unrepaired === NO_ENDPOINTS) return this.#awaitsOthers(tally, startedAt, now);
@@ -131,15 +136,18 @@ export class SplitBrainCheck {
   }
 
   /**
-   * The members that lacked our membership when they replied, whether or not they have been repaired since. Such a
-   * reply rules nothing out: until the membership is installed, a stale client can still take locks on that server.
+   * The members that lacked our membership when they replied, whether or not they have been repaired since.
+   * Such a reply rules nothing out: until the membership is installed, a stale client can still take locks on
+   * that server.
    */
   #repliedWithoutMembership(now: Instant): EndpointSet {
     const stillOutdated = intersection(this.#replied, this.#core.membership.view.recentlyOutdated(now));
     return union(stillOutdated, this.#repairedSinceReply);
   }
 
-  /** The members that have received the membership since they replied, and so can vote in the next attempt. */
+  /**
+   * The members that have received the membership since they replied, and so can vote in the next attempt.
+   */
   get #repairedSinceReply(): EndpointSet {
     return intersection(this.#repliedAsNonVoter, this.#core.membership.view.voters);
   }
@@ -155,15 +163,17 @@ export class SplitBrainCheck {
   }
 
   /**
-   * Returns true if an attempt that has its quorum must wait for more replies. In that case it also asks any endpoints
-   * that hedging has deferred. The attempt decides again on the next reply, or when the wait is over.
+   * Returns true if an attempt that has its quorum must wait for more replies. In that case it also asks any
+   * endpoints that hedging has deferred. The attempt decides again on the next reply, or when the wait is
+   * over.
    */
   #awaitsOthers({ states, winBefore }: Tally, startedAt: Instant, now: Instant): boolean {
     const { endpoints, membership, system } = this.#core;
     const missing = endpoints.filter(({ index }) => states[index] === "unanswered");
     if (missing.length === 0) return false;
 
-    // With a concrete reason for suspicion, only a reply can clear the endpoint, so wait until the attempt's deadline.
+    // With a concrete reason for suspicion, only a reply can clear the endpoint, so wait until the attempt's
+    // deadline.
     if (missing.some((endpoint) => this.#mayBeHeldOn(endpoint, now))) {
       this.#fanOut.askDeferred();
       return true;
@@ -178,9 +188,9 @@ export class SplitBrainCheck {
       .filter((each) => membership.needsFirstReply(each, now))
       .map((each) => each.overdueInMs(now));
     const waitMs = graceMs({ tookMs, overdueInMs, leftMs: elapsedMs(now, winBefore) });
-    // An endpoint that has already been silent for longer than that is hung or far away, and won't reply in time. The
-    // price is that a stale client's lock there goes unnoticed. Only a current silence counts: an old timeout, or a
-    // request that we dropped ourselves, says nothing about the server now.
+    // An endpoint that has already been silent for longer than that is hung or far away, and won't reply in
+    // time. The price is that a stale client's lock there goes unnoticed. Only a current silence counts: an
+    // old timeout, or a request that we dropped ourselves, says nothing about the server now.
     if (!awaited.some((endpoint) => endpoint.awaitedMs(now) < tookMs + waitMs)) return false;
 
     this.#fanOut.askDeferred();
@@ -196,11 +206,12 @@ export class SplitBrainCheck {
   }
 
   /**
-   * Handles a reply that shows another owner's lock after the attempt has won under the membership `wonUnder`.
+   * Handles a reply that shows another owner's lock after the attempt has won under the membership
+   * `wonUnder`.
    *
-   * Usually that lock is the vote of a rival attempt that lost, and is harmless. But on a server that was reclaimed or
-   * bootstrapped again, it may be a stale client's lease, and then our lease is revoked. The server is asked once
-   * more first, because the previous holder's release may still have been in flight.
+   * Usually that lock is the vote of a rival attempt that lost, and is harmless. But on a server that was
+   * reclaimed or bootstrapped again, it may be a stale client's lease, and then our lease is revoked. The
+   * server is asked once more first, because the previous holder's release may still have been in flight.
    */
   onHeldLate(reply: AcquireReply, endpoint: Endpoint, wonUnder: Membership | undefined): void {
     const { membership, reporter } = this.#core;

@@ -1,6 +1,6 @@
 /**
- * Decides how long an attempt without a quorum waits for the remaining replies. This affects only speed and error
- * messages, not safety.
+ * Decides how long an attempt without a quorum waits for the remaining replies. This affects only speed and
+ * error messages, not safety.
  */
 import type { AcquireReply } from "../../store/backend.js";
 import {
@@ -26,7 +26,10 @@ export class StragglerWait {
   readonly #waitEndsAt: Instant;
   readonly #attempt: Undecided;
   #timer: Timer | undefined;
-  /** Whether the process has read its sockets since the replies became late. After a stall, they may only be unread. */
+  /**
+   * Whether the process has read its sockets since the replies became late. After a stall, they may only be
+   * unread.
+   */
   #wereRead = false;
 
   constructor(core: LockerCore, waitEndsAt: Instant, attempt: Undecided) {
@@ -36,11 +39,11 @@ export class StragglerWait {
   }
 
   /**
-   * True if the attempt should release its votes, because it could only win with a backend whose reply is overdue.
-   * Otherwise starts a timer for when that will be so.
+   * True if the attempt should release its votes, because it could only win with a backend whose reply is
+   * overdue. Otherwise starts a timer for when that will be so.
    *
-   * Suppose A votes for us, B votes for a rival, and C hangs. Both attempts could still win with C, so they would
-   * block each other until their deadlines.
+   * Suppose A votes for us, B votes for a rival, and C hangs. Both attempts could still win with C, so they
+   * would block each other until their deadlines.
    */
   mustYield(tally: Tally, now: Instant): boolean {
     const { states } = tally;
@@ -69,20 +72,22 @@ export class StragglerWait {
   ): boolean {
     const { states } = tally;
     if (!states.includes("unanswered")) return false;
-    // Suppose A is down, B has refused, and C is slower than B. Giving up now would report a held lock as an outage.
+    // Suppose A is down, B has refused, and C is slower than B. Giving up now would report a held lock as an
+    // outage.
     if (isRefusalUnconfirmed(tally)) return true;
 
     const mayBeNew = (state: VoteState, i: number): boolean =>
       state === "unanswered" || state === "quarantined" || isNotAMember(answers[i]);
-    // A bootstrap needs a reply from every endpoint, so giving up now would fail the call instead of starting one.
+    // A bootstrap needs a reply from every endpoint, so giving up now would fail the call instead of starting
+    // one.
     if (this.#core.membership.mayBootstrap && states.every(mayBeNew)) return true;
 
     // While this process was idle, the membership may have moved to a spare.
     const awaitsSpare = states.some((state, i) => state === "unanswered" && tally.rule.isSpare[i] === true);
     const mayHaveMoved = awaitsSpare && failureReason(tally) === "no-quorum";
 
-    // A caller whose wait is over retries after a split vote, but not if the lock is held. It can only distinguish
-    // the two by knowing whether it got any votes itself.
+    // A caller whose wait is over retries after a split vote, but not if the lock is held. It can only
+    // distinguish the two by knowing whether it got any votes itself.
     if (!mayHaveMoved && (!this.#isWaitOver(now) || failureReason(tally) !== "held")) return false;
     const missing = this.#core.endpoints.filter(({ index }) => states[index] === "unanswered");
     return this.#waits(Math.max(...missing.map((endpoint) => endpoint.overdueInMs(now))));

@@ -59,7 +59,10 @@ export function acquireError(
   }
 }
 
-/** For a call whose wait has ended in the attempt queue. A backend that has failed may be why that queue is so long. */
+/**
+ * For a call whose wait has ended in the attempt queue. A backend that has failed may be why that queue is so
+ * long.
+ */
 export function overloadError(core: LockerCore, tries: Tries, areSilent: boolean): NoQuorumError {
   const votes = core.endpoints.map((endpoint): VoteReport => {
     const condition = conditionOf(core, endpoint);
@@ -75,8 +78,8 @@ export function overloadError(core: LockerCore, tries: Tries, areSilent: boolean
 }
 
 /**
- * Suppose the quarantines of A and B have 5 and 30 seconds left. Their replies end the attempt before C's arrives. If C
- * is healthy, locking resumes in 5 seconds, although the replies alone say 30.
+ * Suppose the quarantines of A and B have 5 and 30 seconds left. Their replies end the attempt before C's
+ * arrives. If C is healthy, locking resumes in 5 seconds, although the replies alone say 30.
  */
 function presumedWaitMs({ vote, remainingMs = Infinity }: VoteReport): number {
   return vote === "not-awaited" ? 0 : remainingMs;
@@ -115,7 +118,8 @@ function bootstrapHint(
   if (aboutMembership !== undefined) return aboutMembership;
 
   const { view } = membership;
-  // This goes by the view and not by the votes, because the last attempt may not have waited for every backend.
+  // This goes by the view and not by the votes, because the last attempt may not have waited for every
+  // backend.
   const isMembershipLost =
     endpoints.some(({ index, quarantine }) => view.isEmpty(index) && quarantine === undefined) &&
     endpoints.every(

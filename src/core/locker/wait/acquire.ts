@@ -2,10 +2,11 @@
  * Acquires a lock: makes attempts until one wins. Three times are involved (`docs/locking/timeouts.md`):
  *
  * - The wait, `waitMs`, decides whether another attempt starts. It never shortens one.
- * - An attempt has a fixed time limit (`protocol/deadlines.ts`). Only the caller's signal or `close` cuts it short. A busy
- *   server may get longer: see `#lateVoteLeftMs` and `#backlogLeftMs`.
- * - The retry window gives the servers five seconds for a clear answer, even if the wait is over (`retry-window.ts`). A step of
- *   a call that is still waiting, such as the try of one permit, settles for any refusal.
+ * - An attempt has a fixed time limit (`protocol/deadlines.ts`). Only the caller's signal or `close` cuts it
+ *   short. A busy server may get longer: see `#lateVoteLeftMs` and `#backlogLeftMs`.
+ * - The retry window gives the servers five seconds for a clear answer, even if the wait is over
+ *   (`retry-window.ts`). A step of a call that is still waiting, such as the try of one permit, settles for
+ *   any refusal.
  *
  * On its way, a call passes the three queues of `docs/internals/architecture.md`.
  */
@@ -112,7 +113,8 @@ class Acquisition {
 
     let outcome: AttemptOutcome | Failure;
     try {
-      // A call whose turn doesn't come still makes an attempt, so that its error never rests on another call's replies.
+      // A call whose turn doesn't come still makes an attempt, so that its error never rests on another
+      // call's replies.
       if (waiter?.isFirst() === false) await waiter.turn(this.#waitLeftMs(), this.#interruption);
       if (waitQueue.lastKeyWasHeld || this.#wait.ofCall.lostAttempts > 0) this.#takeTicket();
 
@@ -122,7 +124,8 @@ class Acquisition {
         return this.#accept(outcome.grant);
       }
     } finally {
-      // Only an attempt brings the ticket. Needless requests from calls without a slot would keep an overload going.
+      // Only an attempt brings the ticket. Needless requests from calls without a slot would keep an overload
+      // going.
       this.#queued?.leave(() => this.#attempts > 0);
       waiter?.leave();
     }
@@ -134,7 +137,8 @@ class Acquisition {
     const retryWindow = new RetryWindow(core, this.#interruption);
     const timeLeftMs = (): number =>
       Math.max(this.#waitLeftMs(), retryWindow.leftMs(), this.#lateVoteLeftMs(retryWindow.since));
-    // A step that doesn't wait for a holder, such as the try of one of several keys, keeps its place for as long as its call waits.
+    // A step that doesn't wait for a holder, such as the try of one of several keys, keeps its place for as
+    // long as its call waits.
     const { ofCall } = this.#wait;
     const queueLeftMs = (): number => Math.max(timeLeftMs(), ofCall.leftMs());
 
@@ -239,8 +243,8 @@ class Acquisition {
   }
 
   /**
-   * On one durable server, a slot or a reply may take as long as a vote counts, provided that the call is waiting anyway, or
-   * the server is answering other attempts. Giving up would only add to its backlog.
+   * On one durable server, a slot or a reply may take as long as a vote counts, provided that the call is
+   * waiting anyway, or the server is answering other attempts. Giving up would only add to its backlog.
    */
   #lateVoteLeftMs(since: Instant): number {
     const { core, attemptQueue } = this.#context;
@@ -249,7 +253,10 @@ class Acquisition {
     return Math.min(wantedMs, this.#lateVoteMs - elapsedMs(since, now));
   }
 
-  /** A throttled attempt keeps its slot although its votes no longer count. The next one would only join the backlog. */
+  /**
+   * A throttled attempt keeps its slot although its votes no longer count. The next one would only join the
+   * backlog.
+   */
   #backlogLeftMs(since: Instant): number {
     const { core, attemptQueue } = this.#context;
     if (!attemptQueue.isThrottled) return 0;
@@ -302,7 +309,10 @@ class Acquisition {
     return attemptQueue.paceRetry((atLeastMs) => this.#sleep(lost, atLeastMs));
   }
 
-  /** True if the call has just got a ticket. A standby takes none: it may wait for months, and would renew it every second. */
+  /**
+   * True if the call has just got a ticket. A standby takes none: it may wait for months, and would renew it
+   * every second.
+   */
   #takeTicket(): boolean {
     if (this.#queued !== undefined || this.#caller.waits === "standby" || this.#waitLeftMs() === 0)
       return false;
@@ -348,7 +358,10 @@ class Acquisition {
     return { grant, attempts: this.#attempts };
   }
 
-  /** Resolves to the error to throw. Only a call that has waited spends a round trip on asking who the holder is. */
+  /**
+   * Resolves to the error to throw. Only a call that has waited spends a round trip on asking who the holder
+   * is.
+   */
   async #finalError(failure: Failure): Promise<QuorumLockError> {
     const { holders } = this.#context;
     const { ofCall } = this.#wait;

@@ -1,17 +1,17 @@
 /**
- * Limits how many attempts of one locker are in flight. The others wait here, before their deadlines and their
- * leases' validity begin. Extensions and releases never wait here.
+ * Limits how many attempts of one locker are in flight. The others wait here, before their deadlines and
+ * their leases' validity begin. Extensions and releases never wait here.
  *
- * Without it, calls that arrive faster than the backends can serve them would queue on the backends instead. Once that
- * backlog is longer than a vote may take, every grant comes too late, and is released and tried again. Nobody gets a
- * lock, and the holders lose theirs, because their extensions are in the same backlog.
+ * Without it, calls that arrive faster than the backends can serve them would queue on the backends instead.
+ * Once that backlog is longer than a vote may take, every grant comes too late, and is released and tried
+ * again. Nobody gets a lock, and the holders lose theirs, because their extensions are in the same backlog.
  *
- * The oldest call goes first, except while calls are giving up (Maurer, "Fail at Scale", 2015). Each slot would then go to a
- * call that is about to leave, and the backends would work for nobody. So the newest goes first, unless the oldest has clearly
- * outlasted those that gave up, as a job does among request handlers.
+ * The oldest call goes first, except while calls are giving up (Maurer, "Fail at Scale", 2015). Each slot
+ * would then go to a call that is about to leave, and the backends would work for nobody. So the newest goes
+ * first, unless the oldest has clearly outlasted those that gave up, as a job does among request handlers.
  *
- * But one job that gives up sets a bar that no other job can pass. So a fixed share of the turns goes to the oldest call that we
- * know to be a job, or else to the oldest of all, once it has waited for a few seconds.
+ * But one job that gives up sets a bar that no other job can pass. So a fixed share of the turns goes to the
+ * oldest call that we know to be a job, or else to the oldest of all, once it has waited for a few seconds.
  */
 import { elapsedMs, latest, type Instant, type System, type Timer } from "../../protocol/time.js";
 import { Deadline } from "../time/deadline.js";
@@ -24,8 +24,9 @@ const MAX_PAUSE_MS = 7_000;
 /** Together, the calls that are waiting for the backends to return make about one attempt in this time. */
 const RETRY_GAP_MS = 0.5;
 /**
- * The oldest call's share. It starts after a request handler would have left. An attempt that is aborted halfway
- * frees its slot but keeps the server busy, and giving handlers this share halved the goodput on PostgreSQL.
+ * The oldest call's share. It starts after a request handler would have left. An attempt that is aborted
+ * halfway frees its slot but keeps the server busy, and giving handlers this share halved the goodput on
+ * PostgreSQL.
  */
 const SHARE = { oneTurnIn: 4, afterMs: 6_000 };
 
@@ -49,7 +50,10 @@ export class AttemptQueue {
   #lastAdmitted: Waiter | undefined;
   #turns = 0;
   readonly #patience = new Patience();
-  /** The same for aborts alone. Only a signal cuts an attempt short, so only these callers need a shorter backlog. */
+  /**
+   * The same for aborts alone. Only a signal cuts an attempt short, so only these callers need a shorter
+   * backlog.
+   */
   readonly #patienceOfSignals = new Patience();
   readonly #limit = new ConcurrencyLimit();
   #inFlight = 0;
@@ -116,7 +120,9 @@ export class AttemptQueue {
     return this.#awaitedSince === undefined ? 0 : elapsedMs(latest(since, this.#awaitedSince), now);
   }
 
-  /** For an attempt that has a slot, and may take `allowedMs`. Call the result when a quorum has answered it. */
+  /**
+   * For an attempt that has a slot, and may take `allowedMs`. Call the result when a quorum has answered it.
+   */
   measure(sentAt: Instant, allowedMs: number, hasSignal: boolean): (answeredAt: Instant) => void {
     const limit = this.#limit.value;
     const load = this.#isFull() ? limit : this.#inFlight;
@@ -142,7 +148,10 @@ export class AttemptQueue {
     this.#limit.onSilence();
   }
 
-  /** For a call that asked for a slot at `since`, and has stopped waiting for that slot, or for a quorum's answer. */
+  /**
+   * For a call that asked for a slot at `since`, and has stopped waiting for that slot, or for a quorum's
+   * answer.
+   */
   onGivingUp(since: Instant): void {
     this.#patience.onGivingUp(since, this.#system.now());
   }
@@ -163,8 +172,9 @@ export class AttemptQueue {
   }
 
   /**
-   * Runs the backoff of a call that has found no quorum. Without a connection, an attempt fails at once, so slots don't
-   * limit such retries. Ten thousand calls would keep the event loop too busy to reconnect or to renew a lease.
+   * Runs the backoff of a call that has found no quorum. Without a connection, an attempt fails at once, so
+   * slots don't limit such retries. Ten thousand calls would keep the event loop too busy to reconnect or to
+   * renew a lease.
    */
   async paceRetry(backOff: (atLeastMs: number) => Promise<void>): Promise<void> {
     try {

@@ -22,7 +22,8 @@ export class HolderAge {
       return 0;
     });
 
-    // Other waiters' attempts come and go on a backend that the holder lacks, so only the oldest quorum of members counts.
+    // Other waiters' attempts come and go on a backend that the holder lacks, so only the oldest quorum of
+    // members counts.
     const oldestFirst = agesMs.filter((ageMs) => ageMs !== NO_LOCK).sort((a, b) => b - a);
     const isAgeOfQuorum = (ageMs: number): boolean =>
       isEnough(membersOnly(rule), agesMs, (each) => each >= ageMs);

@@ -1,4 +1,7 @@
-/** Queues the calls of one locker that wait for the same key. Only the first of them sends requests, until the wait of another ends. */
+/**
+ * Queues the calls of one locker that wait for the same key. Only the first of them sends requests, until the
+ * wait of another ends.
+ */
 import type { Instant, System } from "../../protocol/time.js";
 import { Deadline } from "../time/deadline.js";
 import type { Interruption } from "../time/interruption.js";
@@ -32,7 +35,8 @@ export class LocalWaiter {
     this.#waiting = queue.keys.get(key) ?? [];
     this.#since = since;
 
-    // A semaphore's line returns after each grant, for a caller that has been waiting all along. The first waiter stays first.
+    // A semaphore's line returns after each grant, for a caller that has been waiting all along. The first
+    // waiter stays first.
     const place = 1 + this.#waiting.findLastIndex((each, i) => i === 0 || each.#since <= since);
     this.#waiting.splice(place, 0, this);
     if (place === 0) queue.keys.set(key, this.#waiting);

@@ -1,8 +1,9 @@
 /**
  * Notices waiters that only a costly wait queue knows; see rule 4 in `vote/fan-out.ts`.
  *
- * Suppose the members are Redis, etcd and memcached, and one host is cut off from Redis. It waits on etcd, while the others pass
- * the key around on Redis and memcached. It would never get a turn, although a majority answers it.
+ * Suppose the members are Redis, etcd and memcached, and one host is cut off from Redis. It waits on etcd,
+ * while the others pass the key around on Redis and memcached. It would never get a turn, although a majority
+ * answers it.
  */
 import { after, instant, type Instant } from "../../protocol/time.js";
 import type { KeyRecord } from "../../store/backend.js";

@@ -22,7 +22,10 @@ export class Patience {
     return this.#leftMs(now) > 0 ? this.#waitedMs : undefined;
   }
 
-  /** Whether a call that has waited since then has outlasted those that gave up. That gets easier as they are forgotten. */
+  /**
+   * Whether a call that has waited since then has outlasted those that gave up. That gets easier as they are
+   * forgotten.
+   */
   isOutlasted(since: Instant, now: Instant): boolean {
     return elapsedMs(since, now) >= this.#leftMs(now);
   }

@@ -1,10 +1,11 @@
 /**
- * The retries that don't depend on `waitMs`. That option says how long to wait for a holder, but some attempts don't show
- * whether there is one: the votes were split, the replies were late, or the locker wasn't ready.
+ * The retries that don't depend on `waitMs`. That option says how long to wait for a holder, but some
+ * attempts don't show whether there is one: the votes were split, the replies were late, or the locker wasn't
+ * ready.
  *
- * So the servers get five seconds to give a clear answer. That time runs beside the wait, from the call's first attempt.
- * It starts over after each refusal during the wait, and after a delay that wasn't the servers' fault: a dial, a bootstrap
- * or a blocked process.
+ * So the servers get five seconds to give a clear answer. That time runs beside the wait, from the call's
+ * first attempt. It starts over after each refusal during the wait, and after a delay that wasn't the
+ * servers' fault: a dial, a bootstrap or a blocked process.
  */
 import type { VoteReport } from "../../errors/errors.js";
 import { retryDelayMs } from "../../protocol/backoff.js";
@@ -47,19 +48,28 @@ export class RetryWindow {
     return Math.max(0, this.#core.retryWindowMs - elapsedMs(this.since, this.#core.system.now()));
   }
 
-  /** Starts over if the attempt lacked a connection that is still being opened, or if this process was blocked. */
+  /**
+   * Starts over if the attempt lacked a connection that is still being opened, or if this process was
+   * blocked.
+   */
   excuseDelay(lost: LostAttempt): void {
     const wasDelayed = lost.overrunMs > BLOCKED_MS || neededDials(this.#core, lost).length > 0;
     if (wasDelayed && this.#delays++ < MAX_DELAYS) this.#restart();
   }
 
-  /** Called before each further attempt of the wait. A long wait must leave a call no worse off than a new call would be. */
+  /**
+   * Called before each further attempt of the wait. A long wait must leave a call no worse off than a new
+   * call would be.
+   */
   afterBackoff(lost: LostAttempt): void {
     this.#delays = 0;
     if (isRefusal(lost)) this.#restart();
   }
 
-  /** Waits for a bootstrap, a repair or a newer membership. Resolves to true if more backends may be able to vote now. */
+  /**
+   * Waits for a bootstrap, a repair or a newer membership. Resolves to true if more backends may be able to
+   * vote now.
+   */
   async awaitMembership({ recovery }: LostAttempt): Promise<boolean> {
     if (recovery === undefined || this.#delays >= MAX_DELAYS) return false;
     const { membership, system } = this.#core;
@@ -71,7 +81,10 @@ export class RetryWindow {
     return true;
   }
 
-  /** For a call whose wait is over. Resolves to true when another attempt is due, or to false if the loss is final. */
+  /**
+   * For a call whose wait is over. Resolves to true when another attempt is due, or to false if the loss is
+   * final.
+   */
   async awaitRetry(lost: LostAttempt): Promise<boolean> {
     const core = this.#core;
     const reason = failureReason(lost.tally);
@@ -94,18 +107,20 @@ export class RetryWindow {
   }
 
   /**
-   * Suppose three hosts try a free lock at the same moment, and each gets one of three votes. If all of them gave up,
-   * nobody would run the callback. So they retry after a random delay, as in a Raft election.
+   * Suppose three hosts try a free lock at the same moment, and each gets one of three votes. If all of them
+   * gave up, nobody would run the callback. So they retry after a random delay, as in a Raft election.
    */
   async #afterSplitVote({ tally, votes }: LostAttempt): Promise<boolean> {
     const { system } = this.#core;
-    // Rivals would have released their votes by now. If a quorum of the members still has the same locks, the holder just lacks a
-    // backend. A lock on a spare proves nothing: its owner may have given up already, because this call had the members.
+    // Rivals would have released their votes by now. If a quorum of the members still has the same locks, the
+    // holder just lacks a backend. A lock on a spare proves nothing: its owner may have given up already,
+    // because this call had the members.
     const areSameLocks = (this.#holderAge ??= new HolderAge()).observe(tally, system.now()) > 0;
     const isHeld = areSameLocks && isEnough(membersOnly(tally.rule), votes, ({ vote }) => vote === "held");
     if (isHeld || ++this.#splits > MAX_SPLITS) return false;
 
-    // The rival with the vote of the first backend, by name, goes first. Half a round trip lets the others' releases arrive.
+    // The rival with the vote of the first backend, by name, goes first. Half a round trip lets the others'
+    // releases arrive.
     const answered = votes.filter(({ vote }) => vote === "held" || vote === "granted");
     const goesFirst = answered.toSorted((a, b) => (a.backend < b.backend ? -1 : 1))[0]?.vote === "granted";
     const headStart = this.#splits === 1 && !goesFirst ? HEAD_START_ROUND_TRIPS : 0;

@@ -1,6 +1,6 @@
 /**
- * Waiting on the backends. A waiter joins its key's queue with a ticket, and the backends wake it when its turn
- * comes. Wake-ups are only an optimization: if one is lost, the waiter retries after its usual delay.
+ * Waiting on the backends. A waiter joins its key's queue with a ticket, and the backends wake it when its
+ * turn comes. Wake-ups are only an optimization: if one is lost, the waiter retries after its usual delay.
  */
 import type { Ticket } from "../../store/backend.js";
 import { elapsedMs, after, type Instant, type System, type Timer } from "../../protocol/time.js";
@@ -13,13 +13,14 @@ import type { LostAttempt } from "../vote/outcome.js";
 /** After the first wake-up, a waiter allows this long for those of the other backends. */
 const WAKE_UP_GRACE_MS = 20;
 /**
- * A backend tells the second waiter, just once, when the first one's reservation expires. The waiter stretches that
- * delay by this factor, so that it doesn't arrive too early if its clock runs fast.
+ * A backend tells the second waiter, just once, when the first one's reservation expires. The waiter
+ * stretches that delay by this factor, so that it doesn't arrive too early if its clock runs fast.
  */
 const DRIFT_MARGIN = 1.1;
 /**
- * The longest backoff after a waiter has woken itself: its lost attempt released a vote, and the backend offered
- * that vote straight back to it. Retrying at once would keep the backend from ever seeing a rival's earlier ticket.
+ * The longest backoff after a waiter has woken itself: its lost attempt released a vote, and the backend
+ * offered that vote straight back to it. Retrying at once would keep the backend from ever seeing a rival's
+ * earlier ticket.
  */
 const MAX_SELF_WAKE_DELAY_MS = 1_000;
 /** The shortest sleep, however little is left of a wait. */
@@ -27,7 +28,9 @@ const MIN_SLEEP_MS = 1;
 const NAME_DIGITS = 9;
 /** After these votes the backend has the ticket, or will have it once it executes the request. */
 const IN_QUEUE: ReadonlySet<VoteReport["vote"] | undefined> = new Set(["held", "granted", "no-answer"]);
-/** A grant removes the ticket from the queue. A backend that hasn't replied yet is handled by `onHeldLate`. */
+/**
+ * A grant removes the ticket from the queue. A backend that hasn't replied yet is handled by `onHeldLate`.
+ */
 const LEFT_QUEUE: ReadonlySet<VoteReport["vote"] | undefined> = new Set(["granted", "no-answer"]);
 
 interface WakeUp {
@@ -36,7 +39,9 @@ interface WakeUp {
 }
 
 export class WaitQueue {
-  /** The last key that this locker asked for was held, so the next call brings a ticket to its first attempt. */
+  /**
+   * The last key that this locker asked for was held, so the next call brings a ticket to its first attempt.
+   */
   lastKeyWasHeld: boolean = false;
   /** After a loss, a call that doesn't wait asks all members at once. */
   lastAttemptWasLost: boolean = false;
@@ -71,9 +76,9 @@ export class WaitQueue {
   }
 
   /**
-   * How many of its `queues` must wake a waiter before it retries without further delay. One that is down isn't waited for if a
-   * backend without wake-ups can vote in its place. Otherwise all waiters would poll quickly, and take that vote from the
-   * one whose turn it is.
+   * How many of its `queues` must wake a waiter before it retries without further delay. One that is down
+   * isn't waited for if a backend without wake-ups can vote in its place. Otherwise all waiters would poll
+   * quickly, and take that vote from the one whose turn it is.
    */
   wakeUpsNeeded(queues: readonly Endpoint[]): number {
     const { backendsNeeded } = this.#membership;
@@ -98,7 +103,8 @@ export class WaitQueue {
     this.lastKeyWasHeld = true;
     this.#name ??= newName(this.system);
     const id = `${this.#name}${++this.#tickets}`;
-    // The ticket dates from the call's start, so time spent in the local queue or on another key doesn't cost it its turn.
+    // The ticket dates from the call's start, so time spent in the local queue or on another key doesn't cost
+    // it its turn.
     const since = this.system.propose() - 1000n * BigInt(Math.round(waitedMs));
     const wait = new QueuedWait(this, key, { id, since });
     this.#waits.set(id, wait);
@@ -138,8 +144,8 @@ export class QueuedWait {
   }
 
   /**
-   * The ticket for one attempt. Discards the wake-ups that this attempt acts on, and keeps those that are not due
-   * yet.
+   * The ticket for one attempt. Discards the wake-ups that this attempt acts on, and keeps those that are not
+   * due yet.
    */
   ticket(waitsMs: number): Ticket {
     const now = this.#queue.system.now();
@@ -158,7 +164,9 @@ export class QueuedWait {
     this.#wake?.();
   }
 
-  /** True if enough backends have the ticket and are known to deliver wake-ups, so that polling can be rare. */
+  /**
+   * True if enough backends have the ticket and are known to deliver wake-ups, so that polling can be rare.
+   */
   expectsWakeUp(lost: LostAttempt): boolean {
     const queues = this.#queuesOf(lost);
     const willWake = (endpoint: Endpoint): boolean =>
@@ -171,8 +179,8 @@ export class QueuedWait {
   }
 
   /**
-   * Sleeps until enough backends have woken the waiter, or until shortly after the first one has, but for at most
-   * `delayMs`. Wake-ups that the waiter's own releases have caused are subject to exponential backoff.
+   * Sleeps until enough backends have woken the waiter, or until shortly after the first one has, but for at
+   * most `delayMs`. Wake-ups that the waiter's own releases have caused are subject to exponential backoff.
    */
   sleep(delayMs: number, interruption: Interruption, lost: LostAttempt): Promise<void> {
     const { system } = this.#queue;
@@ -207,7 +215,10 @@ export class QueuedWait {
     });
   }
 
-  /** When to retry, given the wake-ups so far. `isOwn` means that the waiter's own release caused the deciding one. */
+  /**
+   * When to retry, given the wake-ups so far. `isOwn` means that the waiter's own release caused the deciding
+   * one.
+   */
   #nextTry(until: Instant, { mayHaveGranted }: LostAttempt): { at: Instant; isOwn: boolean } {
     let at = until;
     let isOwn = false;
@@ -223,8 +234,8 @@ export class QueuedWait {
   }
 
   /**
-   * True if enough backends say that it is this waiter's turn. If all of them are only offering its own votes back,
-   * an immediate retry would fare no better.
+   * True if enough backends say that it is this waiter's turn. If all of them are only offering its own votes
+   * back, an immediate retry would fare no better.
    */
   #isWoken(lost: LostAttempt): boolean {
     const queues = this.#queuesOf(lost);

@@ -10,7 +10,10 @@ import { formatMs } from "../../../core/errors/format.js";
 
 export const TEST_LOCK_PREFIX = "quorum-lock-check-";
 
-/** The TTL of the test lock, and the time for the whole test. A connection waits for a stalled commit without a limit. */
+/**
+ * The TTL of the test lock, and the time for the whole test. A connection waits for a stalled commit without
+ * a limit.
+ */
 const LOCK_MS = 15_000;
 const EXTENSION_MS = 1_000;
 /** A connection's patience starts at one second, and reaches its limit after two timeouts. */
@@ -50,8 +53,8 @@ async function tryRepeatedly(store: Store<unknown>, backend: string): Promise<Te
 
 async function tryOnce(store: Store<unknown>, backend: string): Promise<TestLock> {
   const key = `${TEST_LOCK_PREFIX}${randomBytes(6).toString("hex")}`;
-  // Don't create a missing table. It would belong to the user who runs `check`, who may not be the application's
-  // user.
+  // Don't create a missing table. It would belong to the user who runs `check`, who may not be the
+  // application's user.
   const readOnly = store.metadataLocation?.namespaceOption === "table" ? true : undefined;
 
   const read = (mayLockForMs?: number) =>

@@ -86,9 +86,9 @@ export async function changeServers(args: Arguments): Promise<number> {
 }
 
 /**
- * Suppose the deployment has grown from A to A, B, C, and a script runs this command with `--yes` and the stale
- * list A. It would drop B and C, which are still in use. A single missing member is allowed, because it may be
- * permanently down or left over from an interrupted change.
+ * Suppose the deployment has grown from A to A, B, C, and a script runs this command with `--yes` and the
+ * stale list A. It would drop B and C, which are still in use. A single missing member is allowed, because it
+ * may be permanently down or left over from an interrupted change.
  */
 function rejectStaleList({ current, steps, unreachable }: ServerChangePlan): void {
   const target = steps.at(-1)?.servers ?? current.servers;

@@ -1,4 +1,7 @@
-/** `quorum-lock init`: skips the startup wait of new servers. With `--force`, recovers without the missing members. */
+/**
+ * `quorum-lock init`: skips the startup wait of new servers. With `--force`, recovers without the missing
+ * members.
+ */
 import { rejectMisconfiguration, survey, type BootstrapReport } from "../../../core/admin/bootstrap.js";
 import type { Locker } from "../../../core/api/locker.js";
 import { QuorumLocker } from "../../../core/api/quorum-locker.js";
@@ -39,8 +42,8 @@ async function initialize(args: Arguments, locker: Locker): Promise<number> {
     return replies < core.membership.quorum ? EXIT.unavailable.code : EXIT.ok.code;
   }
 
-  // A waiting client suggests a running application, and so a restart. Empty records may also come from another init, but under
-  // "strict" they are all that a waiting client leaves.
+  // A waiting client suggests a running application, and so a restart. Empty records may also come from
+  // another init, but under "strict" they are all that a waiting client leaves.
   const { restartGuard } = core.resolved.deployment;
   const hasWaitingClient = restartGuard === "strict" || !core.membership.view.areAllEmpty;
   const wait = core.membership.startupWait();

@@ -179,8 +179,8 @@ function backendText(view: BackendView): string {
 }
 
 /**
- * Throws if the options don't match the backends. Backends with different settings are tolerated as long as the
- * others form a quorum.
+ * Throws if the options don't match the backends. Backends with different settings are tolerated as long as
+ * the others form a quorum.
  */
 export function rejectWrongMembership(
   backends: readonly { readonly backend: string; readonly error?: BackendError }[],

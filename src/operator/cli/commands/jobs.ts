@@ -52,7 +52,8 @@ async function showAllJobs(locker: Locker, asJson: boolean): Promise<number> {
   else if (complete && isTerminal()) print("no jobs");
 
   if (fault !== undefined) {
-    // Without any job, the backend's own error explains more, such as a wrong password or the loss of the quorum.
+    // Without any job, the backend's own error explains more, such as a wrong password or the loss of the
+    // quorum.
     throw isEmpty ? fault : new CommandLineError(EXIT.unavailable, missingJobsText(fault));
   }
   return hasProblems ? EXIT.problem.code : EXIT.ok.code;

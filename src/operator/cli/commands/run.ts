@@ -47,8 +47,8 @@ import { conditionsOf, quorumRuleOf, whyNoQuorum } from "../../diagnosis/outage.
 import { notRunText } from "../../../jobs/run/warn.js";
 
 /**
- * The warnings that `run` doesn't print. Under cron, these would be mailed after every run, so they are left to
- * `quorum-lock check`. For outages, see `Outages`.
+ * The warnings that `run` doesn't print. Under cron, these would be mailed after every run, so they are left
+ * to `quorum-lock check`. For outages, see `Outages`.
  */
 const QUIET_WARNINGS: ReadonlySet<WarningCode> = new Set<WarningCode>([
   "BACKEND_NOT_VOTING",
@@ -66,8 +66,8 @@ const UNSUPPORTED_ON_WINDOWS =
   "Use WSL or a Linux container, or call withLock() from a Node.js application";
 
 export async function run(args: Arguments): Promise<number> {
-  // The command is stopped by signalling its process group, and Windows has no such signals. After a lost lock, the
-  // command would keep running while another host starts it too.
+  // The command is stopped by signalling its process group, and Windows has no such signals. After a lost
+  // lock, the command would keep running while another host starts it too.
   if (process.platform === "win32") throw new CommandLineError(EXIT.usage, UNSUPPORTED_ON_WINDOWS);
 
   const settings = await readRunSettings(args);
@@ -105,7 +105,9 @@ interface Plan {
 /** The outcome of a job is recorded. That of a command under a plain lock isn't. */
 type RunKind = "job" | "lock";
 
-/** Handles this process's signals. Once one has aborted a wait for the lock, all later waits are aborted too. */
+/**
+ * Handles this process's signals. Once one has aborted a wait for the lock, all later waits are aborted too.
+ */
 class Interruption {
   by: NodeJS.Signals | undefined;
   /** The last signal that the current command got and may have stopped for. */
@@ -133,7 +135,8 @@ class Interruption {
   #take(name: NodeJS.Signals): void {
     const supervisor = this.#supervisor;
     if (ENDING_SIGNALS.includes(name) && supervisor !== undefined) this.passedOn = name;
-    // SIGHUP doesn't count while the command runs, because many commands treat it as "reload your configuration".
+    // SIGHUP doesn't count while the command runs, because many commands treat it as "reload your
+    // configuration".
     if (ENDING_SIGNALS.includes(name) && (supervisor === undefined || name !== "SIGHUP")) {
       this.by ??= name;
       this.#abort.abort();
@@ -143,7 +146,10 @@ class Interruption {
   }
 }
 
-/** Resolves to the exit code, or to undefined if leadership was lost and the command must wait for re-election. */
+/**
+ * Resolves to the exit code, or to undefined if leadership was lost and the command must wait for
+ * re-election.
+ */
 async function runLocked(
   locker: Locker,
   { settings, onceWaitMs, times, outages, interruption }: Plan,
@@ -226,7 +232,9 @@ async function runLocked(
   }
 }
 
-/** Prints the locker's outage warnings while the command runs. Otherwise cron would mail them from every host. */
+/**
+ * Prints the locker's outage warnings while the command runs. Otherwise cron would mail them from every host.
+ */
 class Outages {
   readonly #locker: Locker;
   /** By backend, the latest warning from the wait. */
@@ -293,7 +301,8 @@ function reportFailedRun(
     return exitCodeOf(outcome);
   }
 
-  // The lock may be lost just after the command has exited with 0. The run is then recorded as interrupted too.
+  // The lock may be lost just after the command has exited with 0. The run is then recorded as interrupted
+  // too.
   const code = error instanceof LeaseLostError ? EXIT.lost.code : exitCodeOf(outcome);
   const isInterrupted = error instanceof JobInterruptedError || error instanceof LeaseLostError;
   const what = isInterrupted
@@ -358,8 +367,8 @@ async function runJob(
   const { scheduledAt } = once.run;
   const options = { ...once.run, waitMs: waitMs ?? of.onceWaitMs, signal };
   const aheadMs = (scheduledAt?.getTime() ?? 0) - Date.now();
-  // The Kubernetes scheduler may have started us on time by its own clock, while this host's clock is behind. An
-  // abort is ignored here, because `runOnce` reports it.
+  // The Kubernetes scheduler may have started us on time by its own clock, while this host's clock is behind.
+  // An abort is ignored here, because `runOnce` reports it.
   if (aheadMs > 0 && aheadMs < options.waitMs)
     await sleep(aheadMs, undefined, { signal }).catch(() => undefined);
 
@@ -428,8 +437,8 @@ function untilTtl({ ttlMs }: RunSettings): string {
 }
 
 /**
- * Lets the lock expire instead of releasing it. Some of the command's processes are still running, and a release
- * would let the next holder start alongside them at once.
+ * Lets the lock expire instead of releasing it. Some of the command's processes are still running, and a
+ * release would let the next holder start alongside them at once.
  */
 function leaveLocked({ keys, leases }: JoinedLease, settings: RunSettings): void {
   printError(

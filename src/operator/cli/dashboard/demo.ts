@@ -1,4 +1,7 @@
-/** The deployment behind `dashboard --demo`: three in-memory backends, and three hosts that really run their jobs. */
+/**
+ * The deployment behind `dashboard --demo`: three in-memory backends, and three hosts that really run their
+ * jobs.
+ */
 import { setTimeout as sleep } from "node:timers/promises";
 import { createLocker } from "../../../core/api/create-locker.js";
 import type { Locker } from "../../../core/api/locker.js";
@@ -134,7 +137,9 @@ async function scheduleJobs(hosts: readonly Locker[]): Promise<void> {
   }
 }
 
-/** The clocks of all backends and hosts. They start in the past, and can jump forward as far as the present. */
+/**
+ * The clocks of all backends and hosts. They start in the past, and can jump forward as far as the present.
+ */
 class CatchingUpClock {
   #behindMs = HISTORY_MS;
 

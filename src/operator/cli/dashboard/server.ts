@@ -1,6 +1,6 @@
 /**
- * The HTTP server of `quorum-lock dashboard`. It listens on the loopback address, which leaves two kinds of attacker:
- * other users of this host, and web pages that are open in the operator's browser.
+ * The HTTP server of `quorum-lock dashboard`. It listens on the loopback address, which leaves two kinds of
+ * attacker: other users of this host, and web pages that are open in the operator's browser.
  */
 import { randomBytes, timingSafeEqual } from "node:crypto";
 import { createServer, type IncomingMessage, type Server } from "node:http";
@@ -35,8 +35,8 @@ export function createDashboardServer(locker: Locker, caveat: string): Dashboard
 }
 
 function checkHostAndToken(request: IncomingMessage, token: string): void {
-  // With DNS rebinding, a web page reaches this host under its own name, which shows in the Host header. Any port is
-  // allowed, because an SSH tunnel may use another one.
+  // With DNS rebinding, a web page reaches this host under its own name, which shows in the Host header. Any
+  // port is allowed, because an SSH tunnel may use another one.
   if (!LOCAL_NAME.test(request.headers.host ?? "")) {
     throw new RequestError(403, "this Host value is not allowed; use the address 127.0.0.1");
   }

@@ -1,6 +1,6 @@
 /**
- * Measures, wraps and shortens text for a terminal. This is separate from `terminal.ts` because its libraries are slow
- * to load, and `run` doesn't need them.
+ * Measures, wraps and shortens text for a terminal. This is separate from `terminal.ts` because its libraries
+ * are slow to load, and `run` doesn't need them.
  */
 import stringWidth from "string-width";
 import wrapAnsi from "wrap-ansi";

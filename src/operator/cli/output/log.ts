@@ -1,4 +1,7 @@
-/** The log of `--log-level`: JSON lines on stderr, in pino's format, so that tools such as pino-pretty can read them. */
+/**
+ * The log of `--log-level`: JSON lines on stderr, in pino's format, so that tools such as pino-pretty can
+ * read them.
+ */
 import type { Logger } from "../../../core/options/locker.js";
 import { writeStderr } from "./terminal.js";
 

@@ -17,7 +17,9 @@ const GAP = "  ";
 /** In a pipe, a cell that is wider than this doesn't widen its whole column. */
 const MAX_PADDED_WIDTH = 60;
 
-/** A header, and one line for each row. Nothing is shortened or dropped in a pipe, where a script may need it. */
+/**
+ * A header, and one line for each row. Nothing is shortened or dropped in a pipe, where a script may need it.
+ */
 export function fittedTable<Row>(columns: readonly Column<Row>[], rows: readonly Row[]): string {
   const { bold } = coloursOfStdout();
   const filled = columns.map((column): FilledColumn => {

@@ -18,7 +18,10 @@ const STDIN = 0;
 const STDOUT = 1;
 const STDERR = 2;
 const TRY_EVERY_MS = 5;
-/** A message to stderr is dropped after a second, because blocking any longer could delay terminating the command. */
+/**
+ * A message to stderr is dropped after a second, because blocking any longer could delay terminating the
+ * command.
+ */
 const MAX_MESSAGE_TRIES = 200;
 
 type Colours = Readonly<
@@ -112,7 +115,10 @@ export function pastText(moment: Date): string {
   return `${moment.toISOString().replace(/\.\d+/, "")}, ${elapsedText(moment)} ago`;
 }
 
-/** The time since `moment`, such as "12m". It comes from another host's clock, so the result is clamped at zero. */
+/**
+ * The time since `moment`, such as "12m". It comes from another host's clock, so the result is clamped at
+ * zero.
+ */
 export function elapsedText(moment: Date): string {
   return formatMs(Math.max(0, Date.now() - moment.getTime()));
 }

@@ -1,9 +1,10 @@
 /**
- * Spawns a command's process, but holds it at a gate until the watchdog knows its process group. Otherwise, if
- * quorum-lock were killed right after the spawn, the command would keep running after its lock had expired.
+ * Spawns a command's process, but holds it at a gate until the watchdog knows its process group. Otherwise,
+ * if quorum-lock were killed right after the spawn, the command would keep running after its lock had
+ * expired.
  *
- * The gate is a shell that waits for a line, and then replaces itself with the command (`exec`), which Node cannot
- * do. If quorum-lock dies first, the shell exits without running the command.
+ * The gate is a shell that waits for a line, and then replaces itself with the command (`exec`), which Node
+ * cannot do. If quorum-lock dies first, the shell exits without running the command.
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -35,8 +36,8 @@ const RELAY = fileURLToPath(new URL("./relay.js", import.meta.url));
 const SCRIPT = 'read -r _ <&3 && exec "$@" 3<&-';
 
 /**
- * The variables that describe the command's lock. Any values inherited from an outer `run` describe a different
- * lock.
+ * The variables that describe the command's lock. Any values inherited from an outer `run` describe a
+ * different lock.
  */
 const LOCK_VARIABLES = ["QUORUM_LOCK_KEY", "QUORUM_LOCK_TOKEN", "QUORUM_LOCK_TOKENS", "QUORUM_LOCK_PERMIT"];
 
@@ -81,9 +82,9 @@ export async function startGated(command: Command, shell: string = SHELL): Promi
 }
 
 /**
- * Uses relay.ts instead of the shell. That is needed in minimal containers without a shell, and for variables such
- * as `spring.datasource.password`, which some shells (dash) drop. The relay receives the environment through the
- * pipe, so that `ps` doesn't show it.
+ * Uses relay.ts instead of the shell. That is needed in minimal containers without a shell, and for variables
+ * such as `spring.datasource.password`, which some shells (dash) drop. The relay receives the environment
+ * through the pipe, so that `ps` doesn't show it.
  */
 function byRelay(env: NodeJS.ProcessEnv) {
   const startEnv = helperEnvironment(env);

@@ -34,8 +34,8 @@ export function endingInstants(validUntil: SharedInstant, times: EndingTimes): E
 }
 
 /**
- * The default grace period is a fifth of the validity, at most 10 s. Throws a {@link CommandLineError} if it is so
- * long that SIGTERM would be due before the first renewal can succeed.
+ * The default grace period is a fifth of the validity, at most 10 s. Throws a {@link CommandLineError} if it
+ * is so long that SIGTERM would be due before the first renewal can succeed.
  */
 export function endingTimes(
   { ttlMs, killGraceMs }: { readonly ttlMs: number; readonly killGraceMs: number | undefined },

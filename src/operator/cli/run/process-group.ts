@@ -35,7 +35,10 @@ export function livingGroups(group: ProcessGroup): readonly number[] {
   return answer === "another user's" || (found === undefined && answer === "there") ? [group.id] : [];
 }
 
-/** Scans /proc. Returns "pid-reused" if the id now belongs to an unrelated process, and undefined if the scan fails. */
+/**
+ * Scans /proc. Returns "pid-reused" if the id now belongs to an unrelated process, and undefined if the scan
+ * fails.
+ */
 function search(group: ProcessGroup): readonly number[] | "pid-reused" | undefined {
   const groups = new Set<number>();
   try {
@@ -43,7 +46,8 @@ function search(group: ProcessGroup): readonly number[] | "pid-reused" | undefin
       const pid = Number(entry);
       const state = Number.isInteger(pid) ? stateOf(pid) : undefined;
       if (state === undefined) continue;
-      // Once the command is gone, the kernel may give its id to an unrelated process, which must not be signalled.
+      // Once the command is gone, the kernel may give its id to an unrelated process, which must not be
+      // signalled.
       if (pid === group.id && group.startedAt !== undefined && state.startedAt !== group.startedAt) {
         return "pid-reused";
       }
@@ -57,8 +61,8 @@ function search(group: ProcessGroup): readonly number[] | "pid-reused" | undefin
 }
 
 export function signalAll(group: ProcessGroup, signal: NodeJS.Signals): void {
-  // Signal the command's own group first, because scanning thousands of processes is slow. A zombie leader still
-  // reserves the id.
+  // Signal the command's own group first, because scanning thousands of processes is slow. A zombie leader
+  // still reserves the id.
   const sent = group.startedAt !== undefined && leaderState(group.id)?.startedAt === group.startedAt;
   if (sent) send(-group.id, signal);
   for (const each of livingGroups(group)) {
@@ -78,8 +82,8 @@ export function terminateAll(group: ProcessGroup): void {
 }
 
 /**
- * Signal 0 only tests for existence. Another user's process (sudo) cannot be signalled, but `livingGroups` still
- * reports it.
+ * Signal 0 only tests for existence. Another user's process (sudo) cannot be signalled, but `livingGroups`
+ * still reports it.
  */
 export function send(target: number, signal: NodeJS.Signals | 0): "there" | "another user's" | "gone" {
   try {

@@ -1,9 +1,11 @@
 /**
  * Replaces the shell as a command's gate. gate.ts starts it as `node relay.js COMMAND [ARG…]`. It reads the
- * environment from descriptor 3, runs the command in the same process group, and exits with the command's code.
+ * environment from descriptor 3, runs the command in the same process group, and exits with the command's
+ * code.
  *
- * Each further line names a signal for the command alone. The relay can't simply forward the SIGTERM that it gets itself:
- * after a lost lock the whole group gets one, and the second would kill a command that is cleaning up after the first.
+ * Each further line names a signal for the command alone. The relay can't simply forward the SIGTERM that it
+ * gets itself: after a lost lock the whole group gets one, and the second would kill a command that is
+ * cleaning up after the first.
  */
 import { spawn } from "node:child_process";
 import { Socket } from "node:net";

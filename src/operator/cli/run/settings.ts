@@ -144,8 +144,8 @@ function currentScheduledTime(times: CronSchedule, clockSkewMs: number): Date {
 
 /**
  * A CronJob appends the scheduled time in minutes since 1970 to its Job's name, and a pod appends five more
- * characters without vowels. So a suffix such as "-retry" indicates a manually created Job. So does a date such as
- * 31122026, which is far from the current time when read as minutes.
+ * characters without vowels. So a suffix such as "-retry" indicates a manually created Job. So does a date
+ * such as 31122026, which is far from the current time when read as minutes.
  */
 const SCHEDULED_JOB = /-(\d{8})(?:-[b-df-hj-np-tv-z2-9]{5})?$/;
 

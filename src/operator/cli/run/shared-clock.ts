@@ -1,5 +1,6 @@
 /**
- * Instants that all processes on this host can compare, so that quorum-lock can send a deadline to its watchdog.
+ * Instants that all processes on this host can compare, so that quorum-lock can send a deadline to its
+ * watchdog.
  *
  * `process.hrtime` (CLOCK_MONOTONIC) stops while the host is suspended, but the lock keeps expiring on the
  * backends. On Linux, `os.uptime()` keeps counting. A deadline has passed as soon as either clock says so.
@@ -24,7 +25,9 @@ export const SHARED_CLOCKS: SharedClocks = {
   bootMs: process.platform === "linux" ? () => uptime() * 1000 : monotonicMs,
 };
 
-/** The resolution of the boot clock on Linux. It is subtracted, so that rounding never makes a deadline late. */
+/**
+ * The resolution of the boot clock on Linux. It is subtracted, so that rounding never makes a deadline late.
+ */
 const BOOT_GRAIN_MS = 10;
 
 export function instantIn(ms: number, clocks: SharedClocks = SHARED_CLOCKS): SharedInstant {

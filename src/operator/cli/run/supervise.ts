@@ -1,6 +1,7 @@
 /**
- * Supervises the command of `quorum-lock run`. It forwards signals, and terminates all of the command's processes
- * before the lease expires or the lock is released. The watchdog does the same if quorum-lock itself fails.
+ * Supervises the command of `quorum-lock run`. It forwards signals, and terminates all of the command's
+ * processes before the lease expires or the lock is released. The watchdog does the same if quorum-lock
+ * itself fails.
  *
  * The command goes through these phases:
  * 1. Gated: its process exists, but waits until the watchdog has the deadlines.
@@ -63,8 +64,8 @@ const GIVE_UP_AFTER_MS = 5_000;
 /** A second Ctrl-C within this time, or within the grace period if that is longer, kills the command. */
 const SECOND_CTRL_C_MS = 2_000;
 /**
- * Wrappers such as npx forward a Ctrl-C that the terminal has also sent to us. Two this close together count as
- * one.
+ * Wrappers such as npx forward a Ctrl-C that the terminal has also sent to us. Two this close together count
+ * as one.
  */
 const SAME_CTRL_C_MS = 200;
 
@@ -136,8 +137,8 @@ export class Supervisor implements WatchdogEvents {
     const isSecond = sinceLastMs < Math.max(SECOND_CTRL_C_MS, this.#parts.times.graceMs);
     if (isSecond || this.#termination !== undefined) return this.#kill();
 
-    // The time is taken after signalling, which is slow on a busy host. A duplicate of this Ctrl-C may be queued
-    // meanwhile, and must not be mistaken for a second one.
+    // The time is taken after signalling, which is slow on a busy host. A duplicate of this Ctrl-C may be
+    // queued meanwhile, and must not be mistaken for a second one.
     signalGroup(this.#group, "SIGINT");
     this.#interruptedAt = instantIn(0);
   }
@@ -205,7 +206,8 @@ export class Supervisor implements WatchdogEvents {
 
   #scheduleCheck(nextSignalAt: SharedInstant): void {
     const dueMs = msUntil(nextSignalAt);
-    // Only the command's own exit raises an event. After that, or after SIGKILL, its processes must be polled.
+    // Only the command's own exit raises an event. After that, or after SIGKILL, its processes must be
+    // polled.
     const intervalMs = this.#exitCode !== undefined || dueMs <= 0 ? RECHECK_DELAY_MS : CHECK_INTERVAL_MS;
 
     // setImmediate lets a pending message from the watchdog be read first. It may have sent SIGTERM already.

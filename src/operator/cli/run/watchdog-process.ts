@@ -1,6 +1,7 @@
 /**
- * The watchdog process. If quorum-lock is killed or stopped, nothing renews the lock, and the command would still
- * be running when another host acquires it. So the watchdog terminates the command before the lease expires.
+ * The watchdog process. If quorum-lock is killed or stopped, nothing renews the lock, and the command would
+ * still be running when another host acquires it. So the watchdog terminates the command before the lease
+ * expires.
  *
  * watchdog.ts starts it before the command, and sends the process group and the deadlines on stdin.
  */

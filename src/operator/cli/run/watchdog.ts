@@ -69,15 +69,15 @@ export class Watchdog {
 
   #start(): ChildProcess {
     this.#startedAtMs = performance.now();
-    // A replacement also gets its orders in the environment. Otherwise, if we were killed before writing them, it
-    // would assume that no command was started and exit, and the command would outlive its lock.
+    // A replacement also gets its orders in the environment. Otherwise, if we were killed before writing
+    // them, it would assume that no command was started and exit, and the command would outlive its lock.
     const orders = this.#orders === undefined ? undefined : lineOf(this.#orders);
     const env = { ...helperEnvironment(process.env), WATCHDOG_INITIAL_ORDERS: orders };
     const child = spawn(process.execPath, [PROGRAM], {
       // A separate session, so that Ctrl-C and a terminal hangup don't reach it.
       detached: true,
-      // Our stderr becomes its descriptor 3. On exit, Node resets the terminal behind descriptors 0 to 2, which
-      // would disturb the shell if the watchdog outlives quorum-lock.
+      // Our stderr becomes its descriptor 3. On exit, Node resets the terminal behind descriptors 0 to 2,
+      // which would disturb the shell if the watchdog outlives quorum-lock.
       stdio: ["pipe", "pipe", "ignore", 2],
       cwd: "/",
       env,
@@ -113,7 +113,8 @@ export class Watchdog {
         this.#child = this.#start();
         return;
       } catch {
-        // `spawn` throws some system errors, such as ENOMEM, instead of emitting them. The loss is reported below.
+        // `spawn` throws some system errors, such as ENOMEM, instead of emitting them. The loss is reported
+        // below.
       }
     }
 

@@ -6,18 +6,23 @@ import { describeWithServer } from "../../../tools/servers/needs.js";
 import { serveSite } from "./serve-site.js";
 
 /**
- * Opens a page of the site, such as `/simulator`, in a fresh profile. The test fails if the page logs an error
- * or throws one, at any time.
+ * Opens a page of the site, such as `/simulator`, in a fresh profile. The test fails if the page logs an
+ * error or throws one, at any time.
  */
 export type Open = (path: string, options?: OpenOptions) => Promise<Page>;
 
 /** Playwright's, such as `{ colorScheme: "dark", viewport }`, and one of ours. */
 interface OpenOptions extends BrowserContextOptions {
-  /** The clock of the page runs so many times faster. The simulator waits for a reader, and a test does not read. */
+  /**
+   * The clock of the page runs so many times faster. The simulator waits for a reader, and a test does not
+   * read.
+   */
   readonly hurry?: number;
 }
 
-/** Like `describe`. Use it with `await` at the top level of a test file. Its tests run one after the other. */
+/**
+ * Like `describe`. Use it with `await` at the top level of a test file. Its tests run one after the other.
+ */
 export async function describeInBrowser(title: string, define: (open: Open) => void): Promise<void> {
   await describeWithServer("chromium", title, () => {
     let browser: Browser;

@@ -1,4 +1,7 @@
-/** A long election, played by a frozen server. `test/chaos/clusters` has real ones, but their length is random. */
+/**
+ * A long election, played by a frozen server. `test/chaos/clusters` has real ones, but their length is
+ * random.
+ */
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
 import { eventually } from "../../../tools/kit.js";
@@ -6,7 +9,10 @@ import { describeWithServer } from "../../../tools/servers/needs.js";
 import { backendOn, test } from "../kit.js";
 
 const ELECTION_MS = 23_000;
-/** With the usual timing, the first renewal is due soon after this. That is the worst moment to lose the leader. */
+/**
+ * With the usual timing, the first renewal is due soon after this. That is the worst moment to lose the
+ * leader.
+ */
 const BEFORE_RENEWAL_MS = 8_000;
 
 await describeWithServer("consul", "a lease with default settings", () => {

@@ -1,6 +1,7 @@
 /**
- * Deposits with a recipe of docs/locking/fencing.md, and freezes on the way, until the test sends SIGCONT. Runs in a
- * project that has the recipes: `node frozen-holder.mjs RECIPE URL AMOUNT before-read|before-write|never`.
+ * Deposits with a recipe of docs/locking/fencing.md, and freezes on the way, until the test sends SIGCONT.
+ * Runs in a project that has the recipes: `node frozen-holder.mjs RECIPE URL AMOUNT
+ * before-read|before-write|never`.
  */
 import { writeSync } from "node:fs";
 import { openLocker } from "quorum-lock/config";

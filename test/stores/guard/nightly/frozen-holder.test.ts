@@ -1,4 +1,6 @@
-/** Runs each `deposit` of docs/locking/fencing.md in processes that freeze until they have lost their lock. */
+/**
+ * Runs each `deposit` of docs/locking/fencing.md in processes that freeze until they have lost their lock.
+ */
 import { spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";

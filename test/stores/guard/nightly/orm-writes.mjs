@@ -1,8 +1,10 @@
 /**
- * Writes to the account "7" through a driver or an ORM, as the examples of docs/locking/fencing.md do, and prints how
- * each write ended. Runs in a project that has the examples and the ORMs: `node orm-writes.mjs knex postgres://…`.
+ * Writes to the account "7" through a driver or an ORM, as the examples of docs/locking/fencing.md do, and
+ * prints how each write ended. Runs in a project that has the examples and the ORMs:
+ * `node orm-writes.mjs knex postgres://…`.
  *
- * A third argument is a statement that sets an idle timeout of one second. One transaction then pauses for longer than that.
+ * A third argument is a statement that sets an idle timeout of one second. One transaction then pauses for
+ * longer than that.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 
@@ -10,7 +12,10 @@ const [orm, url, setIdleTimeout] = process.argv.slice(2);
 const { addListeners } = await import("./listeners.mjs");
 const isPostgres = url.startsWith("postgres");
 
-/** Each returns the client for the example, a function that runs a statement outside of a transaction, and one that runs a transaction. */
+/**
+ * Each returns the client for the example, a function that runs a statement outside of a transaction, and one
+ * that runs a transaction.
+ */
 const OPENED = {
   async mysql() {
     const { createPool } = await import("mysql2/promise");

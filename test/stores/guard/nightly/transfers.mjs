@@ -1,4 +1,7 @@
-/** Makes many transfers with an example of docs/locking/fencing.md, and prints the balances: `node transfers.mjs redis redis://…`. */
+/**
+ * Makes many transfers with an example of docs/locking/fencing.md, and prints the balances:
+ * `node transfers.mjs redis redis://…`.
+ */
 import { createLocker } from "quorum-lock";
 import { memory } from "quorum-lock/memory";
 

@@ -1,4 +1,7 @@
-/** The transfers of docs/locking/fencing.md in Redis and MongoDB, many at once, while newer holders keep taking accounts over. */
+/**
+ * The transfers of docs/locking/fencing.md in Redis and MongoDB, many at once, while newer holders keep
+ * taking accounts over.
+ */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";

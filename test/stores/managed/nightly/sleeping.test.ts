@@ -1,6 +1,6 @@
 /**
- * An idle locker closes its spare connections to every kind of server, and a host that doesn't poll closes them all. The
- * stores run at once, because each waits for minutes.
+ * An idle locker closes its spare connections to every kind of server, and a host that doesn't poll closes
+ * them all. The stores run at once, because each waits for minutes.
  */
 import { connect, createServer, type AddressInfo, type Socket } from "node:net";
 import { createJobs } from "../../../../src/jobs/index.js";

@@ -1,4 +1,6 @@
-/** What docs/backends/memcached.md and docs/operating/production.md tell the operator of memcached servers. */
+/**
+ * What docs/backends/memcached.md and docs/operating/production.md tell the operator of memcached servers.
+ */
 import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { expect, onTestFinished } from "vitest";

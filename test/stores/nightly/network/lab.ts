@@ -1,9 +1,10 @@
 /**
- * A real network between an application and its servers: two Linux network namespaces, with name servers, latency and
- * packet loss. The kernel retransmits and the resolver times out as they do in production.
+ * A real network between an application and its servers: two Linux network namespaces, with name servers,
+ * latency and packet loss. The kernel retransmits and the resolver times out as they do in production.
  *
- * The servers themselves stay on this machine's loopback interface. The test accepts their connections in the far
- * namespace, and passes them on. Nothing outlives the test, because the namespaces belong to its child processes.
+ * The servers themselves stay on this machine's loopback interface. The test accepts their connections in the
+ * far namespace, and passes them on. Nothing outlives the test, because the namespaces belong to its child
+ * processes.
  */
 import { execFileSync, spawn, spawnSync, type ChildProcess } from "node:child_process";
 import type { Socket as UdpSocket } from "node:dgram";
@@ -26,7 +27,9 @@ export interface Lab {
   readonly names: Map<string, string>;
   /** All packets from and to the `unreachable` addresses are dropped. */
   set(network: { readonly roundTripMs?: number; readonly unreachable?: readonly string[] }): Promise<void>;
-  /** Makes a port of this machine reachable at {@link SERVER}, behind a TLS proxy if there are `tls` settings. */
+  /**
+   * Makes a port of this machine reachable at {@link SERVER}, behind a TLS proxy if there are `tls` settings.
+   */
   publish(port: number, tls?: TlsOptions): Promise<void>;
   startApplication(urls: readonly string[]): Promise<Application>;
   /** Runs Node on the application's host. */

@@ -1,4 +1,7 @@
-/** A disk whose power can be cut: an ext4 file system in a file. That file only has what the kernel has written out. */
+/**
+ * A disk whose power can be cut: an ext4 file system in a file. That file only has what the kernel has
+ * written out.
+ */
 import { execFileSync, spawnSync } from "node:child_process";
 import { chmodSync, chownSync, mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";

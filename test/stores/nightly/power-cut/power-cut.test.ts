@@ -1,6 +1,6 @@
 /**
- * What a store has acknowledged survives a power cut. Killing a server can't show that, because the kernel keeps its
- * unsynced writes.
+ * What a store has acknowledged survives a power cut. Killing a server can't show that, because the kernel
+ * keeps its unsynced writes.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,4 +1,7 @@
-/** Redis and etcd have wait queues, and memcached has none. Together they must serve every host, also with one of them down. */
+/**
+ * Redis and etcd have wait queues, and memcached has none. Together they must serve every host, also with one
+ * of them down.
+ */
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
 import { openLocker } from "../../../../src/config/index.js";

@@ -1,4 +1,7 @@
-/** A deployment removes the files of a process whose callback later blocks. Some clients load parts of themselves late. */
+/**
+ * A deployment removes the files of a process whose callback later blocks. Some clients load parts of
+ * themselves late.
+ */
 import { cpSync, existsSync, mkdtempSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

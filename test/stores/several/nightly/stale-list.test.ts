@@ -1,4 +1,7 @@
-/** A client whose stale list names only A holds a lock there. A is further away than B and C, and has to be dialed. */
+/**
+ * A client whose stale list names only A holds a lock there. A is further away than B and C, and has to be
+ * dialed.
+ */
 import { expect, onTestFinished, test } from "vitest";
 import { openLocker } from "../../../../src/config/index.js";
 import type { Locker } from "../../../../src/index.js";

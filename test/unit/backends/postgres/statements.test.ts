@@ -8,8 +8,8 @@ import {
   statementsOn,
 } from "../../../../src/backends/postgres/statements.js";
 
-// The statements are assembled from fragments. The snapshot lets you read each one whole, and shows a reviewer what
-// a change to a fragment does to the SQL. Update it with `vitest --update`.
+// The statements are assembled from fragments. The snapshot lets you read each one whole, and shows a
+// reviewer what a change to a fragment does to the SQL. Update it with `vitest --update`.
 test("the assembled SQL matches its snapshot", async () => {
   const statements = {
     createTable: { text: createTable(lockTable(["locks"])) },

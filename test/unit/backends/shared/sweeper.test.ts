@@ -1,4 +1,7 @@
-/** The sweeper on a model of a table, in virtual time. `stores/nightly/cleanup.test.ts` runs it on real servers. */
+/**
+ * The sweeper on a model of a table, in virtual time. `stores/nightly/cleanup.test.ts` runs it on real
+ * servers.
+ */
 import { expect, onTestFinished, test, vi } from "vitest";
 import { createSweeper } from "../../../../src/backends/shared/sweeper.js";
 import { fakeClock } from "../fake-clock.js";

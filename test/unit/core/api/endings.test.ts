@@ -22,7 +22,8 @@ const CALLS: Readonly<Record<string, Call>> = {
 };
 
 describe.each(Object.entries(CALLS))("a call for %s", (_, call) => {
-  // No timer fires between a quorum's last reply and the code that accepts the win, but another promise can settle there.
+  // No timer fires between a quorum's last reply and the code that accepts the win, but another promise can
+  // settle there.
   test.for(["free", "held at first"])(
     "that is %s gets no lock if it is aborted just after any reply",
     async (state) => {

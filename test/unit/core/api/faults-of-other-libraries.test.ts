@@ -39,7 +39,8 @@ test("acquire fails after five seconds when two of three backends hang, and name
   for (const name of ["b1", "b2", "b3"]) expect(error.message).toContain(name);
 });
 
-// One hung backend of three delays acquire until its timeout, or forever (redlock-universal, redis-semaphore).
+// One hung backend of three delays acquire until its timeout, or forever (redlock-universal,
+// redis-semaphore).
 test.each([0, 1, 2])("hung backend number %i of three adds 0 ms to acquire and release", async (hung) => {
   const { stage, locker, links } = await startedStage();
   for (const link of links) link.setDelay({ toMs: [3, 3], backMs: [3, 3] });

@@ -1,4 +1,7 @@
-/** The cost model of docs/internals/scaling.md: how many requests an operation sends, counted at every backend. */
+/**
+ * The cost model of docs/internals/scaling.md: how many requests an operation sends, counted at every
+ * backend.
+ */
 import { describe, expect, test } from "vitest";
 import type { Lease } from "../../../../src/index.js";
 import { startedClient, startedStage, type Client } from "../locker/stage.js";

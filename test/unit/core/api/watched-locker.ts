@@ -11,7 +11,10 @@ import { changed } from "../../../tools/vitest/changed.js";
 import type { Stage } from "../locker/stage.js";
 import { watchLife } from "../../../tools/watch-life.js";
 
-/** All servers are equally far away, so no request is still in flight just because a quorum has already replied. */
+/**
+ * All servers are equally far away, so no request is still in flight just because a quorum has already
+ * replied.
+ */
 const ONE_WAY_MS = 5;
 /** A job's record takes longer to write than a lock, so a release overtakes a write that wasn't awaited. */
 const JOB_WRITE_MS = 30;
@@ -102,7 +105,10 @@ interface Collection {
   readonly size: number;
 }
 
-/** Returns a function that gives the size of every `Map` and `Set` that the locker has added to, even a private one. */
+/**
+ * Returns a function that gives the size of every `Map` and `Set` that the locker has added to, even a
+ * private one.
+ */
 function watchCollections(): () => ReadonlyMap<object, Collection> {
   const known = new WeakSet<object>();
   const found: [{ readonly size: number }, string][] = [];

@@ -61,7 +61,10 @@ export interface Stage {
   lasting(promise: Promise<unknown>): Promise<number>;
   /** Whether nothing is left to happen, and so no timer is left. */
   atRest(): Promise<boolean>;
-  /** An operator's session on one backend. It only touches keys, which works whatever the metadata record says. */
+  /**
+   * An operator's session on one backend. It only touches keys, which works whatever the metadata record
+   * says.
+   */
   session(backend: number): BackendSession;
   /** The owners that hold the key, by backend. */
   owners(key: string): Promise<readonly (string | undefined)[]>;
@@ -118,7 +121,8 @@ export function createStage(
       },
       newIncarnation: () => `incarnation-${++incarnations}`,
     });
-    // The server started long ago. So it doesn't look as if it had just restarted, and a test can set its clock back.
+    // The server started long ago. So it doesn't look as if it had just restarted, and a test can set its
+    // clock back.
     runningMs = RUNNING_MS;
     if (costly.includes(i))
       return { ...backend, capabilities: { ...backend.capabilities, costlyWaitQueue: true } };
@@ -207,8 +211,8 @@ export function createStage(
 }
 
 /**
- * Makes the backends non-durable, so that their bootstrap has a pause. Unless `showsRestarts` is set, their uptime stays
- * long, as after a flush. That leaves the pause as the only protection.
+ * Makes the backends non-durable, so that their bootstrap has a pause. Unless `showsRestarts` is set, their
+ * uptime stays long, as after a flush. That leaves the pause as the only protection.
  */
 export function makeVolatile({ memoryBackends }: Stage, { showsRestarts = false } = {}): void {
   for (const memory of memoryBackends) {

@@ -3,8 +3,8 @@ import { processSystem } from "../../../../src/core/locker/time/system.js";
 import { createVirtualTime, type VirtualTime } from "../../../../src/testing/index.js";
 
 /**
- * Gives the library virtual clocks and timers until the test ends. Unlike the `system` option, this leaves a locker its
- * renewal worker and its process warnings.
+ * Gives the library virtual clocks and timers until the test ends. Unlike the `system` option, this leaves a
+ * locker its renewal worker and its process warnings.
  */
 export function useVirtualProcess(): VirtualTime {
   const time = createVirtualTime({ seed: 1, drain: () => new Promise((done) => setImmediate(done)) });

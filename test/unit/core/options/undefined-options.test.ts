@@ -1,4 +1,7 @@
-/** `npm run types` compiles this file with `exactOptionalPropertyTypes`: undefined means "not given" there, too. */
+/**
+ * `npm run types` compiles this file with `exactOptionalPropertyTypes`: undefined means "not given" there,
+ * too.
+ */
 import { expect, test } from "vitest";
 import { memory } from "../../../../src/backends/memory.js";
 import { createLocker, type AcquireOptions, type WithLockOptions } from "../../../../src/index.js";

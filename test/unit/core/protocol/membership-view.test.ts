@@ -1,4 +1,6 @@
-/** Examples of the rules between deployments. `test/exhaustive` checks them in every history of a small world. */
+/**
+ * Examples of the rules between deployments. `test/exhaustive` checks them in every history of a small world.
+ */
 import { describe, expect, test } from "vitest";
 import {
   brokenInvariantOf,

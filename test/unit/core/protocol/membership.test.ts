@@ -1,4 +1,7 @@
-/** The rules by which clients and servers agree on the membership. Reconfiguration is in `reconfiguration.test.ts`. */
+/**
+ * The rules by which clients and servers agree on the membership. Reconfiguration is in
+ * `reconfiguration.test.ts`.
+ */
 import { describe, expect, test } from "vitest";
 import { InvariantError } from "../../../../src/core/protocol/assert.js";
 import {

@@ -14,7 +14,10 @@ const groups = Array.from({ length: 31 }, (_, i) =>
   ["a", "b", "c", "d", "e"].filter((_id, bit) => ((i + 1) >> bit) & 1),
 );
 
-/** Whether some quorum of `next` misses a lease of `current`. Stopped servers may have voted for that lease, but vote no more. */
+/**
+ * Whether some quorum of `next` misses a lease of `current`. Stopped servers may have voted for that lease,
+ * but vote no more.
+ */
 function mayMissLease(current: Voters, next: Voters, stopped: readonly string[]): boolean {
   const quorumsOf = ({ ids, quorum }: Voters): readonly string[][] =>
     groups.filter((group) => group.length === quorum && group.every((id) => ids.includes(id)));

@@ -1,6 +1,6 @@
 /**
- * A harness for stepping through a run manually. The clocks of its memory backends advance only on request, and so
- * do its attempts. Requests and replies are real; the test controls only their order.
+ * A harness for stepping through a run manually. The clocks of its memory backends advance only on request,
+ * and so do its attempts. Requests and replies are real; the test controls only their order.
  */
 import { raise } from "../../../../src/testing/conformance/stage.js";
 import { openSession } from "../../../../src/core/store/session.js";

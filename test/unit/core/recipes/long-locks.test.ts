@@ -133,7 +133,8 @@ describe("a long lock", () => {
     await stage.time.advance(900);
     expect(lease.remainingMs).toBeGreaterThan(0);
     await stage.time.advance(850);
-    // The deadline comes from the validity. One from the TTL would be two seconds, which leaves no time for a retry.
+    // The deadline comes from the validity. One from the TTL would be two seconds, which leaves no time for a
+    // retry.
     expect(locker.status().backends.map(({ state }) => state)).toEqual(["faulty", "faulty", "faulty"]);
   });
 

@@ -1,4 +1,6 @@
-/** One call appears as one lock in events, logs, metrics and traces, however many locks it takes internally. */
+/**
+ * One call appears as one lock in events, logs, metrics and traces, however many locks it takes internally.
+ */
 import { expect, test } from "vitest";
 import type { Locker } from "../../../../src/index.js";
 import { observeLocker } from "../../../../src/core/locker/report/events.js";

@@ -125,7 +125,8 @@ describe.each(Object.entries(OPERATIONS))("%s", (method, send) => {
     expect(sizes).toEqual(isRead ? [3] : [2]);
   });
 
-  // A write whose effect is unknown must not be sent again: a second forced release could hit the next holder.
+  // A write whose effect is unknown must not be sent again: a second forced release could hit the next
+  // holder.
   test.each<readonly [BackendErrorCode, boolean]>([
     ["BACKEND_NO_PERMISSION", true],
     ["BACKEND_WRONG_TYPE", true],

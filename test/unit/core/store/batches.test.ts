@@ -22,7 +22,9 @@ import { createJobs } from "../../../../src/jobs/index.js";
 type Sound = ReturnType<typeof localBatches>;
 const KEYS = ["a", "b", "c", "d"];
 
-/** A session on a store without a fast path, which logs its requests. `gate` delays the replies to its reads. */
+/**
+ * A session on a store without a fast path, which logs its requests. `gate` delays the replies to its reads.
+ */
 async function setUp(
   style: BatchStyle,
   difference: (sound: Sound) => Partial<Sound> = () => ({}),

@@ -1,6 +1,6 @@
 /**
- * The parts of the stored format that the samples of the stores don't show. Before you edit an expectation, read "Change the
- * stored format" in CONTRIBUTING.md.
+ * The parts of the stored format that the samples of the stores don't show. Before you edit an expectation,
+ * read "Change the stored format" in CONTRIBUTING.md.
  */
 import { readFileSync } from "node:fs";
 import { expect, test, vi } from "vitest";

@@ -1,4 +1,7 @@
-/** A job with `everyMs` has no scheduled times, so it depends on the age that each server has recorded for its last run. */
+/**
+ * A job with `everyMs` has no scheduled times, so it depends on the age that each server has recorded for its
+ * last run.
+ */
 import { expect, onTestFinished, test, vi } from "vitest";
 import { createJobs } from "../../../../src/jobs/index.js";
 import { fc } from "../../../tools/fast-check.js";

@@ -20,7 +20,10 @@ export type World = Awaited<ReturnType<typeof createWorld>>;
 /** Makes a host want the run at {@link DUE}. */
 export type Way = (world: World, locker: Locker, options: Options, job: Job) => unknown;
 
-/** Where a fault strikes: just before the servers execute the read under the lock, its confirmation, or the claim. */
+/**
+ * Where a fault strikes: just before the servers execute the read under the lock, its confirmation, or the
+ * claim.
+ */
 export type Moment = "read" | "confirmation" | "claim";
 
 export async function createWorld(members = 3) {
@@ -30,7 +33,10 @@ export async function createWorld(members = 3) {
   const { time } = stage;
 
   let hosts = 0;
-  /** By server, the last version of the job's record that any host has read, until `stopReplication` is called. */
+  /**
+   * By server, the last version of the job's record that any host has read, until `stopReplication` is
+   * called.
+   */
   const replicated = new Map<Backend, Records<unknown>["found"][number]>();
   let isReplicating = true;
 
@@ -84,7 +90,10 @@ export async function createWorld(members = 3) {
       warnings,
       messages,
       writesUnderLock: () => writesUnderLock,
-      /** From now on, these servers show the record as it was at `stopReplication`, except in the read after a write. */
+      /**
+       * From now on, these servers show the record as it was at `stopReplication`, except in the read after a
+       * write.
+       */
       readStale(servers: readonly number[]): void {
         for (const backend of stage.memoryBackends.filter((_, i) => servers.includes(i)))
           lagging.add(backend);

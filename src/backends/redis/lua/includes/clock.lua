@@ -1,7 +1,8 @@
 -- The server's clock in microseconds. `key` is any key that the script may use.
 --
--- ElastiCache Serverless forbids TIME in scripts. But a key's expiry minus its remaining time is the same clock, rounded
--- down to a millisecond, and that is the resolution with which the server expires locks anyway.
+-- ElastiCache Serverless forbids TIME in scripts. But a key's expiry minus its remaining time is the same
+-- clock, rounded down to a millisecond, and that is the resolution with which the server expires locks
+-- anyway.
 local function clockMicros(key)
   local time = redis.pcall('TIME')
   if time[1] then return time[1] * 1000000 + time[2] end

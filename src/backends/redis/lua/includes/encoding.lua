@@ -1,11 +1,11 @@
 --[[
-  How locks are stored, and how the requests and replies of run-batch.lua are written. The operations use these
-  helpers, and never parse a format themselves.
+  How locks are stored, and how the requests and replies of run-batch.lua are written. The operations use
+  these helpers, and never parse a format themselves.
 
-  The formats are compact, because both sides spend more time on an argument or a table than on its content. With one
-  argument for each value, a lock added 11 ms at 128 callers, instead of 4.3. For the same reason, a number stays a
-  string until `+ 0` converts it, which is faster than tonumber. The helpers are few, because Lua creates each of them
-  again on every call of the script.
+  The formats are compact, because both sides spend more time on an argument or a table than on its content.
+  With one argument for each value, a lock added 11 ms at 128 callers, instead of 4.3. For the same reason, a
+  number stays a string until `+ 0` converts it, which is faster than tonumber. The helpers are few, because
+  Lua creates each of them again on every call of the script.
 ]]
 local find, sub, match = string.find, string.sub, string.match
 
@@ -39,7 +39,8 @@ local function isHeldBy(lock, owner)
   return isOwner, isOwner and sub(lock, #owner + 1, #owner + 1) == '0'
 end
 
--- Returns the holder, its fence and whether it may have waiters, or only the ticket for which the key is reserved.
+-- Returns the holder, its fence and whether it may have waiters, or only the ticket for which the key is
+-- reserved.
 local function decodeLock(lock)
   if not lock then return nil end
   if sub(lock, 1, 2) == 'r|' then return nil, nil, nil, sub(lock, 3) end

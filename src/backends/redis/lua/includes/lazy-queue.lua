@@ -1,4 +1,5 @@
--- Returns the functions of queue.lua. Lua creates functions again on every call of a script, and most calls don't need these.
+-- Returns the functions of queue.lua. Lua creates functions again on every call of a script, and most calls
+-- don't need these.
 local queueFunctions
 local function queue()
   if queueFunctions then return queueFunctions end

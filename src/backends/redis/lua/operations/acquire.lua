@@ -2,9 +2,10 @@
 --- @include includes/counter
 --- @include includes/lazy-queue
 
--- Locks a free key for ttlMs, and replies with the lock's fence. This is acquireKey in core/protocol/lock-record.ts.
--- A caller that is waiting passes its ticket, which joins the wait queue if the key is held.
--- Like every operation, it runs atomically within run-batch.lua. After DECLINED, the client falls back to compare-and-swap.
+-- Locks a free key for ttlMs, and replies with the lock's fence. This is acquireKey in
+-- core/protocol/lock-record.ts. A caller that is waiting passes its ticket, which joins the wait queue if the
+-- key is held. Like every operation, it runs atomically within run-batch.lua. After DECLINED, the client
+-- falls back to compare-and-swap.
 local function acquire(lockKey, owner, ttlMs, proposal, ticket)
   local lock = redis.call('GET', lockKey)
   local holder, holderFence, hasWaiters, reservedFor = decodeLock(lock)
@@ -12,8 +13,8 @@ local function acquire(lockKey, owner, ttlMs, proposal, ticket)
   if not lock or ticket and reservedFor == ticket.id then
     if ticket and not lock then queue().dequeue(lockKey, ticket.id) end
 
-    -- The counter is written before the lock. Redis doesn't roll back a script that fails halfway, and a lock whose
-    -- fence isn't in the counter would let the next holder get a lower one.
+    -- The counter is written before the lock. Redis doesn't roll back a script that fails halfway, and a lock
+    -- whose fence isn't in the counter would let the next holder get a lower one.
     local fence = takeNextFence(lockKey, proposal, ttlMs)
     if not fence then return DECLINED end
 

@@ -599,7 +599,9 @@ describe("changeServers()", () => {
   });
 });
 
-/** Runs a client's command until server `target` stores a membership that includes it, then kills the process. */
+/**
+ * Runs a client's command until server `target` stores a membership that includes it, then kills the process.
+ */
 async function interruptChange(stage: Stage, of: readonly number[], target: number): Promise<void> {
   const client = stage.client({ ...QUICK, of });
   for (const link of client.links.slice(0, -1)) link.setDelay({ toMs: [30, 30], backMs: [30, 30] });

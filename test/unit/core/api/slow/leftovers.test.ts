@@ -25,7 +25,9 @@ interface Call {
 
 const NEVER_DUE = "0 0 1 1 *";
 const LONG_MS = 600_000;
-/** Long enough for a few round trips, and shorter than the deadlines whose timers must have been cancelled. */
+/**
+ * Long enough for a few round trips, and shorter than the deadlines whose timers must have been cancelled.
+ */
 const CLEANUP_MS = 100;
 /** Shorter than a round trip. */
 const LIFE_CHECK_MS = 9;
@@ -120,7 +122,8 @@ const CALLS: Readonly<Record<string, Call>> = {
   "schedule, trigger and stop": {
     async run(locker, key, { callbackTimeoutMs: timeoutMs }, job) {
       const scheduled = await createJobs(locker).schedule(key, { cron: NEVER_DUE, timeoutMs }, job);
-      // A new job stores its schedule in the background, after a random delay. `stop` doesn't wait for that write.
+      // A new job stores its schedule in the background, after a random delay. `stop` doesn't wait for that
+      // write.
       while ((await createJobs(locker).get(key))?.cron === undefined);
       await scheduled.trigger().finally(() => scheduled.stop());
     },
@@ -158,7 +161,10 @@ interface Ending {
   readonly job?: (lease: Pick<Lease, "signal">, world: World) => unknown;
   readonly hasOutage?: boolean;
   readonly needs?: keyof Options;
-  /** If so, the call has finished its writes when it settles. A call that fails to get its lock may clean up in the background. */
+  /**
+   * If so, the call has finished its writes when it settles. A call that fails to get its lock may clean up
+   * in the background.
+   */
   readonly startsJob: boolean;
 }
 
@@ -357,7 +363,8 @@ async function play(world: World, key: string, call: Call, ending: Ending): Prom
     Promise.allSettled([call.run(locker, key, options, job).finally(() => (writes.length = 0))]),
   );
   expect(starts > 0, "whether the job has started").toBe(ending.startsJob);
-  // The caller's thread may go to sleep now. The other locker reads the servers before a request that is still on its way.
+  // The caller's thread may go to sleep now. The other locker reads the servers before a request that is
+  // still on its way.
   if (heldForMs !== undefined && ending.options?.waitMs !== 0 && !ending.startsJob)
     expect(await world.wait(lockedKeys(other)), "locks when the call has ended").toEqual(lockedBefore);
 

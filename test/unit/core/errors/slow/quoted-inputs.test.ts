@@ -1,4 +1,6 @@
-/** A job's history and its warnings keep the reason for a failure, but not the inputs that the error quotes. */
+/**
+ * A job's history and its warnings keep the reason for a failure, but not the inputs that the error quotes.
+ */
 import { exec, execFile, execFileSync, execSync } from "node:child_process";
 import { promisify } from "node:util";
 import { DrizzleQueryError } from "drizzle-orm/errors";

@@ -1,4 +1,7 @@
-/** When a process may exit. `stores/every/exit.ts` runs real processes, and `api/slow/leftovers.test.ts` checks every call. */
+/**
+ * When a process may exit. `stores/every/exit.ts` runs real processes, and `api/slow/leftovers.test.ts`
+ * checks every call.
+ */
 import { expect, test } from "vitest";
 import { createLocker } from "../../../../../src/index.js";
 import { EXIT_DELAY_MS } from "../../../../../src/core/locker/endpoint/exit-delay.js";

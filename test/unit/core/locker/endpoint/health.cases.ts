@@ -1,4 +1,7 @@
-/** What a locker reports about a backend that fails. The property's planted bugs are in `planted/health-bugs.ts`. */
+/**
+ * What a locker reports about a backend that fails. The property's planted bugs are in
+ * `planted/health-bugs.ts`.
+ */
 import { expect, test } from "vitest";
 import { createMetricsExporter } from "../../../../../src/integrations/prometheus.js";
 import { conditionsOf } from "../../../../../src/operator/diagnosis/outage.js";

@@ -1,6 +1,6 @@
 /**
- * The renewer with many leases, without a network or a locker: what it sends and which timers it starts, in virtual
- * time.
+ * The renewer with many leases, without a network or a locker: what it sends and which timers it starts, in
+ * virtual time.
  */
 import { describe, expect, test } from "vitest";
 import { renewalDelayMs } from "../../../../../src/core/protocol/renewal-delay.js";

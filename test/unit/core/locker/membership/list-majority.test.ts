@@ -1,4 +1,7 @@
-/** A client lists three servers, of which only the first is a member. See `QuorumRule` in `core/protocol/quorum.ts`. */
+/**
+ * A client lists three servers, of which only the first is a member. See `QuorumRule` in
+ * `core/protocol/quorum.ts`.
+ */
 import { expect, test } from "vitest";
 import { diagnose } from "../../../../../src/operator/diagnosis/diagnose.js";
 import { outageOf } from "../../../../../src/operator/diagnosis/outage.js";

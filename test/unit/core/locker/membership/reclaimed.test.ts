@@ -1,4 +1,7 @@
-/** A server restarts empty, and a client with a stale endpoint list bootstraps it before the others reclaim it. */
+/**
+ * A server restarts empty, and a client with a stale endpoint list bootstraps it before the others reclaim
+ * it.
+ */
 import { describe, expect, test } from "vitest";
 import { openSession } from "../../../../../src/core/store/session.js";
 import type { MemoryBackend } from "../../../../../src/backends/memory.js";

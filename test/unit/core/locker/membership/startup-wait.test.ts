@@ -1,4 +1,7 @@
-/** What clients do, and say, when all servers are empty and one has just started. `restart-world.ts` judges its safety. */
+/**
+ * What clients do, and say, when all servers are empty and one has just started. `restart-world.ts` judges
+ * its safety.
+ */
 import { describe, expect, test } from "vitest";
 import { createStage, makeVolatile, type Client, type Stage } from "../stage.js";
 

@@ -1,7 +1,7 @@
 /**
- * Prints how many bytes of an acquire and release that are over still lie in the heap, where only what is young was
- * collected: run by heap.test.ts with --expose-gc, and with how long an acquire may wait, in milliseconds.
- * Many at once, on backends that answer a little later, as in a busy process.
+ * Prints how many bytes of an acquire and release that are over still lie in the heap, where only what is
+ * young was collected: run by heap.test.ts with --expose-gc, and with how long an acquire may wait, in
+ * milliseconds. Many at once, on backends that answer a little later, as in a busy process.
  */
 import { setImmediate as turn } from "node:timers/promises";
 import { getHeapSpaceStatistics } from "node:v8";

@@ -5,8 +5,8 @@ import { expect, test } from "vitest";
 const SCRIPT = fileURLToPath(new URL("heap-of-attempts.mjs", import.meta.url));
 
 /**
- * About 1,500 bytes survive because a scavenge caught the attempt at work. A retained attempt takes several times
- * as much.
+ * About 1,500 bytes survive because a scavenge caught the attempt at work. A retained attempt takes several
+ * times as much.
  */
 const MAX_OVER_BYTES = 3_000;
 

@@ -1,6 +1,11 @@
-/** A backend that grants every lock and stores none, so that only this library's own allocations are measured. */
+/**
+ * A backend that grants every lock and stores none, so that only this library's own allocations are measured.
+ */
 
-/** @param {string} name @param {() => Promise<unknown>} [answer] what is waited for before each answer to a step of a lock */
+/**
+ * @param {string} name
+ * @param {() => Promise<unknown>} [answer] what is waited for before each answer to a step of a lock
+ */
 export function stateless(name, answer = async () => undefined) {
   const capabilities = {
     earlyByMs: 0,

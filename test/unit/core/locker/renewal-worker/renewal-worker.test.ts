@@ -1,4 +1,7 @@
-/** Leases that the renewal worker extends while the main thread is blocked (`src/core/locker/renewal-worker/worker-extender.ts`). */
+/**
+ * Leases that the renewal worker extends while the main thread is blocked
+ * (`src/core/locker/renewal-worker/worker-extender.ts`).
+ */
 import { describe, expect, test } from "vitest";
 import { createLockerWith } from "../../../../../src/core/api/create-locker.js";
 import {
@@ -296,7 +299,10 @@ test.each([
 );
 
 describe("an extension of the worker that is still on its way when the block ends", () => {
-  /** Resolves when the block ends. The worker's extension then still has to recreate the lock on the third server. */
+  /**
+   * Resolves when the block ends. The worker's extension then still has to recreate the lock on the third
+   * server.
+   */
   async function blockedJob() {
     const stage = createStage();
     const { first, locker, links } = withThread(stage, { ttlMs: 10_000 });

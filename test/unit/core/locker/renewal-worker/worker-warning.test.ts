@@ -11,7 +11,10 @@ import type { VirtualTime } from "../../../../../src/testing/index.js";
 import { drain } from "../stage.js";
 import { useVirtualProcess } from "../virtual-process.js";
 
-/** A real thread would take a stall of the host for a blocked job, and warn that it can't open the made-up backends. */
+/**
+ * A real thread would take a stall of the host for a blocked job, and warn that it can't open the made-up
+ * backends.
+ */
 class IdleThread extends EventEmitter {
   postMessage(): void {}
   unref(): void {}

@@ -1,4 +1,7 @@
-/** A bug in this library must end a lease, not the process. These tests violate each invariant from the outside. */
+/**
+ * A bug in this library must end a lease, not the process. These tests violate each invariant from the
+ * outside.
+ */
 import { expect, test, vi } from "vitest";
 import { QuorumLocker } from "../../../../../src/core/api/quorum-locker.js";
 import { broken as violate, brokenBy, type Promised } from "../../../../../src/core/protocol/assert.js";

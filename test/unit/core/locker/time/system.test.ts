@@ -1,4 +1,7 @@
-/** The process's clocks, with a fake Linux boot clock: a reading must be cheap, and still never miss a suspend. */
+/**
+ * The process's clocks, with a fake Linux boot clock: a reading must be cheap, and still never miss a
+ * suspend.
+ */
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import type { System } from "../../../../../src/core/protocol/time.js";
 

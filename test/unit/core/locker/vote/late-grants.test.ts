@@ -259,8 +259,8 @@ describe("an acquire that a busy server executes after its connection is gone", 
 describe("a late extension", () => {
   test("that recreated the lock after its release is released again", async () => {
     const { stage, locker, links } = await startedStage();
-    // This backend grants, but its reply is lost. It has never confirmed the lease, so the lock may be recreated
-    // there.
+    // This backend grants, but its reply is lost. It has never confirmed the lease, so the lock may be
+    // recreated there.
     links[0]?.loseReplies(1);
     const lease = await stage.wait(locker.acquire("key", { ttlMs: 10_000 }));
     links[0]?.loseReplies(0);

@@ -1,6 +1,6 @@
 /**
- * An attempt yields to a rival if backends have fallen silent, but not if they are far away or their replies are
- * unread.
+ * An attempt yields to a rival if backends have fallen silent, but not if they are far away or their replies
+ * are unread.
  */
 import { describe, expect, test } from "vitest";
 import { startedStage, type Client, type Stage } from "../stage.js";

@@ -161,7 +161,10 @@ test("calls that don't wait learn of an outage that follows an overload", async 
 });
 
 describe("while callers with a signal overload the queue", () => {
-  /** Makes twice as many calls as the limit allows, for a number of seconds. Resolves to the locks of the last second. */
+  /**
+   * Makes twice as many calls as the limit allows, for a number of seconds. Resolves to the locks of the last
+   * second.
+   */
   async function handlers({ stage, client }: Awaited<ReturnType<typeof slowStage>>, seconds: number) {
     for (let tick = 0; tick < 10 * seconds; tick++) {
       const controller = new AbortController();

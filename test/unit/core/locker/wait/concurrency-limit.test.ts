@@ -1,4 +1,7 @@
-/** Two rules of the concurrency limit that the worlds of the simulation can't show, as their servers only slow down once. */
+/**
+ * Two rules of the concurrency limit that the worlds of the simulation can't show, as their servers only slow
+ * down once.
+ */
 import { expect, test } from "vitest";
 import { ConcurrencyLimit } from "../../../../../src/core/locker/wait/concurrency-limit.js";
 import { instant } from "../../../../../src/core/protocol/time.js";

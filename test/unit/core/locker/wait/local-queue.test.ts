@@ -250,7 +250,8 @@ describe("waiters of several processes", () => {
     await warmUp(stage, clients);
     const [holder, first, second] = clients;
     const lease = await stage.wait(holder.locker.acquire("k"));
-    // The holder's lock is gone on one of three backends. A waiter gets that vote, releases it, and is woken again.
+    // The holder's lock is gone on one of three backends. A waiter gets that vote, releases it, and is woken
+    // again.
     await stage.session(0).forceRelease("k");
     const before = acquires(clients);
     const waits = [first, second].map((client) => client.locker.acquire("k"));

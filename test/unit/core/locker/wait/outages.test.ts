@@ -42,7 +42,8 @@ describe.each(Object.entries(CALLS))("%s", (_name, call) => {
   test.each([0, 20, 3_000])("reports an outage on a free key, with a wait of %i ms", async (waitMs) => {
     const { stage, hosts } = await twoHosts();
     hosts.forEach(loseQuorum);
-    // The last server grants one hopeless attempt and refuses the others. The later calls queue behind the patient ones.
+    // The last server grants one hopeless attempt and refuses the others. The later calls queue behind the
+    // patient ones.
     for (const { locker } of hosts) void codeOf(call(locker, 10_000));
     const calls = [...hosts, ...hosts].map(({ locker }) => codeOf(call(locker, waitMs)));
     expect(await stage.wait(Promise.all(calls))).toEqual(calls.map(() => "NO_QUORUM"));

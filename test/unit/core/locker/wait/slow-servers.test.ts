@@ -1,4 +1,7 @@
-/** How long calls and leases wait for a slow server. The worlds of `simulation/slow/slowdowns.test.ts` add load. */
+/**
+ * How long calls and leases wait for a slow server. The worlds of `simulation/slow/slowdowns.test.ts` add
+ * load.
+ */
 import { describe, expect, test } from "vitest";
 import { createStage, startedClient, type ClientOptions } from "../stage.js";
 

@@ -59,7 +59,8 @@ async function failingSeeds(isRight: (stage: Stage) => Promise<boolean>): Promis
   return seeds;
 }
 
-// This is how cron starts `quorum-lock run`: new processes, which don't know yet how fast each backend replies.
+// This is how cron starts `quorum-lock run`: new processes, which don't know yet how fast each backend
+// replies.
 test.each(
   [1_000, 30_000].flatMap((ttlMs) =>
     [0, 300, 1_500].flatMap((waitMs) => [2, 5].map((callers) => ({ ttlMs, waitMs, callers }))),

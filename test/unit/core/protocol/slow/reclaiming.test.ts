@@ -1,7 +1,7 @@
 /**
- * A quarantined backend accepts the lock of a lease that is still held. An adversary tries to turn that into two
- * holders: it wipes a backend right after a grant, blocks each holder's extensions to one backend, and slows
- * attempts down. It never succeeds with all rules in place, and soon does if any one is removed.
+ * A quarantined backend accepts the lock of a lease that is still held. An adversary tries to turn that into
+ * two holders: it wipes a backend right after a grant, blocks each holder's extensions to one backend, and
+ * slows attempts down. It never succeeds with all rules in place, and soon does if any one is removed.
  */
 import { expect, test } from "vitest";
 import { dueRaises } from "../../../../../src/core/protocol/tally.js";

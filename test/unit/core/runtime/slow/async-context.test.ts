@@ -1,4 +1,7 @@
-/** Whose async context logs, events and abort listeners run in. Virtual timers carry no context, so these tests use real ones. */
+/**
+ * Whose async context logs, events and abort listeners run in. Virtual timers carry no context, so these
+ * tests use real ones.
+ */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { expect, test } from "vitest";
 import { memory } from "../../../../../src/backends/memory.js";

@@ -1,6 +1,7 @@
 /**
- * Closing a locker releases the lock of a run that hasn't started. So a run must check its lease and count as started in one
- * step. If there were an `await` in between, a close at that very moment would leave a job running on a free key.
+ * Closing a locker releases the lock of a run that hasn't started. So a run must check its lease and count as
+ * started in one step. If there were an `await` in between, a close at that very moment would leave a job
+ * running on a free key.
  */
 import { expect, test } from "vitest";
 import { createWorld, MINUTE, triggered, WAYS, type Way } from "../ways.js";

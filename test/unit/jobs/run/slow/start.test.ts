@@ -28,7 +28,10 @@ const STARTS = [
 ];
 
 describe.each(STARTS)("$name", ({ way, attempt }) => {
-  /** Runs until the fault has struck the first host. Earlier attempts fail, and `starts` has the hosts of this one. */
+  /**
+   * Runs until the fault has struck the first host. Earlier attempts fail, and `starts` has the hosts of this
+   * one.
+   */
   async function strike(
     moment: Moment,
     fault: (host: ReturnType<World["host"]>, world: World) => unknown,
@@ -133,7 +136,10 @@ describe.each([
   ["one of three servers, while another has missed the run", 3, [0]],
   ["two of three servers, while the third has missed the run", 3, [0, 1]],
 ])("a host that gets stale reads from %s", (_, members, stale) => {
-  /** `first` makes its attempts without the last of three servers. `second` reads from before they began, or ended. */
+  /**
+   * `first` makes its attempts without the last of three servers. `second` reads from before they began, or
+   * ended.
+   */
   async function readStaleAfter(
     way: Way,
     job: Job,

@@ -32,7 +32,10 @@ const PLANTED = JSON.parse(process.env["QUORUM_LOCK_PLANTED"] ?? "[]") as readon
 const compiled = new Map<string, Function>();
 const shared = new Map<string, object>();
 
-/** `entry` is a path from the project root, without the extension. The result runs that module, and returns its exports. */
+/**
+ * `entry` is a path from the project root, without the extension. The result runs that module, and returns
+ * its exports.
+ */
 export async function loadProgram(entry: string): Promise<(around: Surroundings) => object> {
   await prepare(entry);
 

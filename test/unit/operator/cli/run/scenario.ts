@@ -1,4 +1,6 @@
-/** Generates the options of `quorum-lock run`, the behaviour of its command, and what goes wrong meanwhile. */
+/**
+ * Generates the options of `quorum-lock run`, the behaviour of its command, and what goes wrong meanwhile.
+ */
 import { fc } from "../../../../tools/fast-check.js";
 
 export type Scenario = typeof scenario extends fc.Arbitrary<infer Generated> ? Generated : never;
@@ -107,7 +109,10 @@ const DRAINING: Scenario = {
   faults: [{ ...MIDWAY, kind: "signal", signal: "SIGTERM", times: 1 }],
 };
 
-/** Every mode meets every fatal fault, with the command that is hardest to stop. Chance would rarely bring the three together. */
+/**
+ * Every mode meets every fatal fault, with the command that is hardest to stop. Chance would rarely bring the
+ * three together.
+ */
 const FATAL_CASES: readonly Scenario[] = MODES.flatMap((mode, index) =>
   FATAL_FAULTS.map((fatal) => ({
     mode,

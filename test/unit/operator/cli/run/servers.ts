@@ -1,4 +1,7 @@
-/** Three servers in virtual time, with their faults. They know which locks they hold, whatever the client believes. */
+/**
+ * Three servers in virtual time, with their faults. They know which locks they hold, whatever the client
+ * believes.
+ */
 import { memory } from "../../../../../src/backends/memory.js";
 import { BackendError } from "../../../../../src/core/errors/errors.js";
 import type { LockRecord, StoredLock } from "../../../../../src/core/protocol/lock-record.js";

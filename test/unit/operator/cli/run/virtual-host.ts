@@ -1,4 +1,7 @@
-/** A Linux host in virtual time: processes, signals, pipes, clocks and `/proc`, as far as `quorum-lock run` uses them. */
+/**
+ * A Linux host in virtual time: processes, signals, pipes, clocks and `/proc`, as far as `quorum-lock run`
+ * uses them.
+ */
 import { EventEmitter } from "node:events";
 import { createInterface, type ReadLineOptions } from "node:readline";
 import { PassThrough, Writable } from "node:stream";
@@ -22,7 +25,10 @@ interface Family {
   readonly isForeign?: boolean;
 }
 
-/** Emits "exit" with its code and its signal, "signal" for each signal that is sent to it, and those that it handles. */
+/**
+ * Emits "exit" with its code and its signal, "signal" for each signal that is sent to it, and those that it
+ * handles.
+ */
 export class HostProcess extends EventEmitter {
   readonly pid: number;
   readonly session: number;
@@ -30,7 +36,10 @@ export class HostProcess extends EventEmitter {
   readonly isForeign: boolean;
   readonly system: VirtualProcess;
   isAlive = true;
-  /** The kernel's work for this process. It continues while the process is stopped, but not while the host is suspended. */
+  /**
+   * The kernel's work for this process. It continues while the process is stopped, but not while the host is
+   * suspended.
+   */
   readonly #kernel: VirtualProcess;
 
   constructor(time: VirtualTime, pid: number, { session = pid, group = pid, isForeign = false }: Family) {
@@ -182,7 +191,10 @@ export class VirtualHost {
     if (signal !== 0) for (const each of permitted) each.signal(signal);
   }
 
-  /** The fields of /proc/PID/stat that are read: the state, the group, the session, the threads and the start time. */
+  /**
+   * The fields of /proc/PID/stat that are read: the state, the group, the session, the threads and the start
+   * time.
+   */
   #statAt(path: string): string {
     const found = this.living.find(({ pid }) => path === `/proc/${pid}/stat`);
     if (found === undefined) throw systemError("ENOENT");

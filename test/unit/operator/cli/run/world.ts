@@ -1,4 +1,7 @@
-/** Plays a scenario: the real code of `quorum-lock run` and its watchdog, with a simulated command, host and servers. */
+/**
+ * Plays a scenario: the real code of `quorum-lock run` and its watchdog, with a simulated command, host and
+ * servers.
+ */
 import { createLocker } from "../../../../../src/core/api/create-locker.js";
 import type { Run } from "../../../../../src/operator/cli/arguments.js";
 import { parse } from "../../../../../src/operator/cli/dispatch.js";
@@ -243,7 +246,10 @@ class World {
     });
   }
 
-  /** The owners that hold a key on a majority of the servers, newest first. After an erasure there may be several. */
+  /**
+   * The owners that hold a key on a majority of the servers, newest first. After an erasure there may be
+   * several.
+   */
   #holdersOf(key: string): readonly string[] {
     const byServer = this.#servers.map((server) => server.locksOn(key));
     const votesFor = (owner: string): number =>

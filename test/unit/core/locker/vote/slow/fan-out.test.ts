@@ -1,4 +1,7 @@
-/** A busy key on backends like Redis, memcached and etcd: whom its waiters ask, and in which order they are served. */
+/**
+ * A busy key on backends like Redis, memcached and etcd: whom its waiters ask, and in which order they are
+ * served.
+ */
 import { describe, expect, test } from "vitest";
 import { createStage, startedClient, type Client, type ClientOptions, type Stage } from "../../stage.js";
 
@@ -24,7 +27,10 @@ async function startFleet(options: ClientOptions = {}, hopsMs = [0.3, 0.5, 3]): 
   return { stage, hosts };
 }
 
-/** Makes calls for one key for three seconds. Without `everyMs`, each host calls again as soon as it has released. */
+/**
+ * Makes calls for one key for three seconds. Without `everyMs`, each host calls again as soon as it has
+ * released.
+ */
 async function contend({ stage, hosts }: Fleet, everyMs?: number) {
   const { time } = stage;
   const grants: { readonly calledAtMs: number; readonly waitedMs: number }[] = [];
@@ -57,7 +63,10 @@ async function contend({ stage, hosts }: Fleet, everyMs?: number) {
   };
 }
 
-/** The number of tickets on each backend, while one host holds a key and the others have been waiting for `forMs`. */
+/**
+ * The number of tickets on each backend, while one host holds a key and the others have been waiting for
+ * `forMs`.
+ */
 async function ticketsAfter({ stage, hosts: [holder, ...waiters] }: Fleet, forMs: number): Promise<number[]> {
   await stage.wait((holder as Client).locker.acquire("held"));
   for (const { locker } of waiters) locker.acquire("held", { waitMs: 60_000 }).catch(() => undefined);
