@@ -42,18 +42,18 @@ async function hold(workMs) {
 
 /** Holds this many locks for `ms`, and resolves to the CPU time meanwhile, in percent of a core. */
 async function holdMany({ count, ms }) {
-  const [ends, calls] = [[], []];
+  let end;
+  const ended = new Promise((resolve) => (end = resolve));
+  /** @type {Promise<unknown>[]} */
+  const calls = [];
   // One at a time, so that their renewals are spread out as in an application.
-  while (ends.length < count) {
-    await new Promise((isHeld, fail) => {
-      const job = () => new Promise((end) => isHeld(ends.push(end)));
-      calls.push(lock.using(newKey(), job).catch((error) => (fail(error), Promise.reject(error))));
-    });
+  while (calls.length < count) {
+    await new Promise((isHeld) => calls.push(lock.using(newKey(), () => (isHeld(), ended))));
   }
   const cpuBefore = cpuMs();
   await sleep(ms);
   const percent = (100 * (cpuMs() - cpuBefore)) / ms;
-  for (const end of ends) end();
+  end();
   await Promise.all(calls);
   return percent;
 }

@@ -12,8 +12,8 @@ const LEASES = 2_000;
 
 /** Prints the nanoseconds per `await`, in a process that has called the method named in its argument. */
 const AWAITS = `
-  import { createLocker } from "${new URL("../../dist/lib/index.js", import.meta.url)}";
-  import { memory } from "${new URL("../../dist/lib/backends/memory.js", import.meta.url)}";
+  import { createLocker } from "${new URL("../../dist/lib/index.js", import.meta.url).href}";
+  import { memory } from "${new URL("../../dist/lib/backends/memory.js", import.meta.url).href}";
   const locker = createLocker({ backends: [memory()] });
   await (process.argv[1] === "withRead" ? locker.readWriteLock("k").withRead(() => {}) : locker.withLock("k", () => {}));
   const from = performance.now();

@@ -39,7 +39,7 @@ export type {
   LossReason,
   VoteReport,
 } from "./details.js";
-export { causeChainOf, describeError, describeStack, formatValue, messageOf } from "./format.js";
+export { describeError, describeStack, formatValue, messageOf } from "./format.js";
 export { messageWithoutBackend, placeText } from "./messages.js";
 export { ALARM_OFF, DOCS } from "./remedies.js";
 
