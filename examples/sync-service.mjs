@@ -6,7 +6,7 @@
  * lock, two syncs could overlap, and the older answer could be written last. Without the guard, a replica
  * that has frozen and lost its lock could still do that.
  *
- *     npm install express@5 pino pg ioredis etcd3 memjs
+ *     npm install ./quorum-lock-0.1.0.tgz express@5 pino pg ioredis etcd3 memjs
  *     export QUORUM_LOCK_BACKENDS=redis://a,etcd://b,memcached://c
  *     export DATABASE_URL=postgres://… BILLING_URL=https://…
  *     psql "$DATABASE_URL" -f sync-service.sql -c "INSERT INTO customers VALUES (7, 'sub_7')"
@@ -90,8 +90,8 @@ async function getSubscription(id, signal) {
 }
 
 /**
- * Webhooks arrive out of order, so this only takes the customer from one. The provider repeats it unless it
- * gets a 200.
+ * Webhooks can arrive out of order, so this uses only the customer's id, and fetches the current plan. The
+ * provider retries a webhook until it gets a 200.
  */
 async function postWebhook(request, response) {
   // The id must be a number, because "7" and "07" would be two lock keys for one row.

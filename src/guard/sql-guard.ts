@@ -26,11 +26,11 @@ export interface SqlGuard<Tx> {
    * its result after the commit. If the callback throws, the transaction rolls back. A lease on an array of
    * keys guards all of them. The isolation level is the session's default.
    *
-   * **Only statements on `tx` are protected,** and guards don't nest, so pass `tx` to your helpers. Until the
-   * callback has succeeded, a call of any SQL guard fails, and rolls this transaction back. So does a
-   * statement that outlasts the callback, or that would end the transaction, such as COMMIT or MySQL's DDL.
-   * Savepoints work. Don't hide a commit in a procedure or a list of statements: that can only be noticed
-   * afterwards.
+   * **Only statements on `tx` are protected,** and guards don't nest, so pass `tx` to your helpers. If the
+   * callback, or work that it starts, calls any SQL guard before the callback has succeeded, that call fails,
+   * and this transaction rolls back. The same goes for a statement that outlasts the callback, or that would
+   * end the transaction, such as COMMIT or MySQL's DDL. Savepoints work. Don't hide a commit in a procedure
+   * or a list of statements: that can only be noticed afterwards.
    *
    * **It rolls back if the lease ends or its signal aborts,** because the callback may have stopped halfway.
    * A plain `{ key, token }` is only checked for its token, so use that to record work that has already
@@ -70,8 +70,8 @@ export interface MarksTableOptions {
 export interface SqlGuardOptions extends MarksTableOptions {
   /**
    * The longest pause between two statements, in milliseconds. After that, the server ends the session and
-   * rolls back, so that a frozen holder can't block the next one. Default 10,000, and at most a day. MySQL
-   * and MariaDB round it up to whole seconds.
+   * rolls back, so that a frozen holder can't block the next one indefinitely. Default 10,000, and at most a
+   * day. MySQL and MariaDB round it up to whole seconds.
    */
   readonly idleTimeoutMs?: number | undefined;
   /**

@@ -184,7 +184,7 @@ describe("the logger", () => {
       {
         level: "error",
         text: 'lease lost on "bad": b1, b2 and b3: connection refused',
-        fields: expect.objectContaining({ ...about, token: `${lease.token}`, reason: "expired" }) as unknown,
+        fields: expect.objectContaining({ ...about, token: lease.token, reason: "expired" }) as unknown,
       },
     ]);
   });
