@@ -5,6 +5,7 @@
 import { randomUUID } from "node:crypto";
 import { EventEmitter, once } from "node:events";
 import { openLocker } from "quorum-lock/config";
+import { postgresGuard } from "quorum-lock/guard/postgres";
 import { createJobs } from "quorum-lock/jobs";
 
 const locker = await openLocker();
@@ -48,7 +49,7 @@ const commands = {
     const { ship } = await import("./order.mjs");
     const { default: pg } = await import("pg");
     const db = new pg.Pool({ connectionString: process.env.QUORUM_LOCK_BACKENDS });
-    return outcomeOf(ship(locker, db, message).finally(() => db.end()));
+    return outcomeOf(ship(locker, postgresGuard(db), message).finally(() => db.end()));
   },
 
   async deposit({ file, count }) {
@@ -62,7 +63,7 @@ const commands = {
     const { transfer } = await import("./transfer.mjs");
     const { default: pg } = await import("pg");
     const db = new pg.Pool({ connectionString: process.env.QUORUM_LOCK_BACKENDS });
-    return Promise.all(transfers.map((each) => outcomeOf(transfer(locker, db, each))));
+    return Promise.all(transfers.map((each) => outcomeOf(transfer(locker, postgresGuard(db), each))));
   },
 
   async close() {

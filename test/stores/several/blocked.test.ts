@@ -31,7 +31,7 @@ await describeWithServer("redis-7", "a callback that blocks the event loop", (na
     const { said } = await play({ urls: one(), maxBlockMs: 1, blockMs: 11_000 });
     expect(said[1]).toMatchObject({ isHeld: false });
     expect(said[2]).toMatchObject({ code: "LEASE_LOST" });
-    expect(said[2]?.message).toMatch(/this process was stalled for 1\d\.\d s/);
+    expect(said[2]?.message).toMatch(/this process was stalled for 1\d(\.\d)?s/);
     expect(said[2]?.warnings?.join()).toContain("this process was stalled while it held locks");
   });
 
