@@ -13,7 +13,7 @@ import { root } from "../../docs/package/installed.js";
 import { figure } from "../../tools/kit.js";
 import { describeWithAllServers } from "../../tools/servers/needs.js";
 import { startServer, type RunningServer } from "../../tools/servers/start-server.js";
-import { startThrottle } from "../../tools/servers/throttle.mjs";
+import { createQueue, startThrottle } from "../../tools/servers/throttle.mjs";
 import { MINUTE_MS, startService, variablesOf, type Service } from "./service.js";
 import { startAsDocumented } from "./start-as-documented.js";
 
@@ -25,10 +25,26 @@ const BURST = 60;
 const LOST_WEBHOOKS = 500;
 const OVERLOAD = { factor: 4, lastsMs: 40_000, minGoodput: 0.4, recoveryMs: 10_000 };
 
+interface Slowness {
+  /** For Redis, etcd and memcached. */
+  readonly msPerKey: readonly [number, number, number];
+  /** Their requests wait in one queue, so none of them can fall behind the others. */
+  readonly sharesQueue?: boolean;
+}
+
+/**
+ * Locks are granted at the pace of the fastest quorum. A slower server's backlog then grows until its votes
+ * come too late to count, and the operator must learn that no server may fail now.
+ */
+const OVERLOADS: readonly { of: string; slowness: Slowness; alerts: readonly string[] }[] = [
+  { of: "all servers alike", slowness: { msPerKey: [10, 10, 10], sharesQueue: true }, alerts: [] },
+  { of: "etcd above all", slowness: { msPerKey: [30, 45, 30] }, alerts: ["LockServerDown"] },
+];
+
 await describeWithAllServers([...QUORUM, "postgres", "mariadb", "prometheus"], "the example service", () => {
   test("stays ready during a burst", async () => {
     // Far slower servers would need too long for the first attempts of a burst, which no limit holds back.
-    const service = await startOnSlowServers({ msPerKey: 10 });
+    const service = await startOnSlowServers({ msPerKey: [10, 10, 10] });
     service.startProbes();
 
     const responses = await Promise.all(Array.from({ length: BURST }, () => service.webhook()));
@@ -39,32 +55,35 @@ await describeWithAllServers([...QUORUM, "postgres", "mariadb", "prometheus"], "
     expect(service.failedProbes).toEqual([]);
   });
 
-  test("keeps syncing, and stays ready, during a lasting overload", async () => {
-    const service = await startOnSlowServers({ msPerKey: 30 });
-    service.startProbes();
-    await measureCapacity(service); // new replicas are slow at first
-    const capacity = await measureCapacity(service);
+  test.for(OVERLOADS)(
+    "keeps syncing, and stays ready, in an overload of $of",
+    async ({ slowness, alerts }) => {
+      const service = await startOnSlowServers(slowness);
+      service.startProbes();
+      await measureCapacity(service); // new replicas are slow at first
+      const capacity = await measureCapacity(service);
 
-    const responses = await service.trafficDuring(sleep(OVERLOAD.lastsMs), OVERLOAD.factor * capacity);
-    // The first requests find the queues empty, and the last ones have no successors to compete with.
-    const middle = responses.slice(responses.length / 4, -responses.length / 4);
-    const goodput =
-      (OVERLOAD.factor * middle.filter((response) => response === SYNCED).length) / middle.length;
-    figure(
-      "goodput in an overload",
-      `${Math.round(100 * goodput)}% of ${Math.round(capacity)} webhooks a second`,
-    );
-    expect.soft(goodput).toBeGreaterThan(OVERLOAD.minGoodput);
-    expect(responses).toContain(UNAVAILABLE);
-    // A check that waited behind the webhooks would often take its whole five seconds.
-    const lateProbes = service.probesMs.filter((ms) => ms >= 5_000);
-    expect(lateProbes.length).toBeLessThan(service.probesMs.length / 10);
+      const responses = await service.trafficDuring(sleep(OVERLOAD.lastsMs), OVERLOAD.factor * capacity);
+      // The first requests find the queues empty, and the last ones have no successors to compete with.
+      const middle = responses.slice(responses.length / 4, -responses.length / 4);
+      const goodput =
+        (OVERLOAD.factor * middle.filter((response) => response === SYNCED).length) / middle.length;
+      figure(
+        "goodput in an overload",
+        `${Math.round(100 * goodput)}% of ${Math.round(capacity)} webhooks a second`,
+      );
+      expect.soft(goodput).toBeGreaterThan(OVERLOAD.minGoodput);
+      expect(responses).toContain(UNAVAILABLE);
+      // A check that waited behind the webhooks would often take its whole five seconds.
+      const lateProbes = service.probesMs.filter((ms) => ms >= 5_000);
+      expect(lateProbes.length).toBeLessThan(service.probesMs.length / 10);
 
-    // The servers stay slow, and the load drops to about half of their capacity.
-    await service.trafficDuring(sleep(OVERLOAD.recoveryMs));
-    await service.expectRecovery();
-    expect(service.failedProbes).toEqual([]);
-  });
+      // The servers stay slow, and the load drops to about half of their capacity.
+      await service.trafficDuring(sleep(OVERLOAD.recoveryMs));
+      await service.expectRecovery(alerts);
+      expect(service.failedProbes).toEqual([]);
+    },
+  );
 
   test("warns about one dead server, and only pages for a second", async () => {
     const [redis, etcd, memcached] = await startQuorum();
@@ -163,14 +182,15 @@ function startQuorum(): Promise<[RunningServer, RunningServer, RunningServer]> {
  * A request's cost depends on its keys, so batching doesn't raise the capacity, and a light load is enough to
  * exceed it.
  */
-async function startOnSlowServers({ msPerKey }: { readonly msPerKey: number }): Promise<Service> {
+async function startOnSlowServers({ msPerKey, sharesQueue = false }: Slowness): Promise<Service> {
   const weightOf = (bytes: Buffer): number => new Set(bytes.toString("latin1").match(/customer:\d+/g)).size;
   const servers = await startQuorum();
+  const queue = sharesQueue ? createQueue() : undefined;
   const throttles = await Promise.all(
-    servers.map((server) => startThrottle(server, { after: onTestFinished, weightOf })),
+    servers.map((server) => startThrottle(server, { after: onTestFinished, weightOf, queue })),
   );
   const service = await startService(throttles);
-  for (const throttle of throttles) throttle.costMs = msPerKey;
+  for (const [i, throttle] of throttles.entries()) throttle.costMs = msPerKey[i] as number;
   return service;
 }
 
