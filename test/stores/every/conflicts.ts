@@ -165,9 +165,6 @@ const CHANGES: Readonly<Record<string, Change>> = {
   "a quarantine has begun within the same incarnation": {
     of: "server",
     states: ANY,
-    // MongoDB can't compare a second document. It only stops the writes of old keys if the incarnation
-    // changes.
-    appliesTo: ({ kind }) => kind !== "mongodb",
     make: quarantineInPlace,
   },
   "the metadata record has been deleted": { of: "server", states: ANY, ...deleting("metadata") },
