@@ -5,12 +5,16 @@
  */
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
-import { describe, expect } from "vitest";
+import { describe, expect, vi } from "vitest";
 import type { BackendSession } from "../../../src/core/store/backend.js";
 import { acquire, ALICE, grant, proposal, timed } from "../../tools/kit.js";
 import type { Direction } from "../../tools/servers/tcp-proxy.js";
 import { MAX_ANSWERS, ready, testOf, unavailable } from "../every/kit.js";
 import { chosenStores, describeStore } from "../every/store.js";
+
+// If the cut hit a sweep between an operation's read and its write, that write would rightly be sent on a new
+// connection, for the first time.
+vi.mock("../../../src/backends/shared/sweeper.js", () => ({ createSweeper: () => () => undefined }));
 
 /** The drivers of these stores own their sockets, or could reconnect by themselves. */
 const KINDS = new Set(["redis", "etcd", "memcached", "postgres", "mysql"]);
