@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { expect } from "vitest";
 import { readQuotaBytes } from "../../../../src/backends/etcd/quota.js";
-import { eventually, grant } from "../../../tools/kit.js";
+import { grant } from "../../../tools/kit.js";
 import { certificate, startTlsProxy } from "../../../tools/servers/certificates.js";
 import { describeWithServer, describeWithServers } from "../../../tools/servers/needs.js";
 import { looking, test, TTL_MS } from "../kit.js";
@@ -26,8 +26,8 @@ await describeWithServer("etcd-3.5", "an etcd that is never compacted", () => {
     await addHistory(60);
     expect(await findings()).toEqual([]);
 
-    await addHistory(21);
-    await eventually("etcd has written its database", async () => (await findings()).length > 0);
+    // The database's overhead depends on timing, so no fixed amount is sure to stay below the quota.
+    while ((await findings()).length === 0) await addHistory(1);
     expect(await findings()).toMatchObject([
       { level: "problem", remedy: expect.stringMatching(/compaction/) },
     ]);
