@@ -63,7 +63,8 @@ export class Audit {
       .filter(({ fault }) => fault === "crash" || fault === "data loss" || fault === "freeze")
       .filter(({ fromMs, untilMs }) => fromMs <= releasedAtMs && nowMs < untilMs)
       .flatMap((fault) => fault.servers);
-    const up = servers.filter(({ index }) => !down.includes(index));
+    // A second, shorter crash brings a server back before its first fault was due to end.
+    const up = servers.filter((each) => !down.includes(each.index) || (each.isUp() && !each.isFrozen()));
     const records = await Promise.all(up.map(({ index }) => this.#session(index).inspect(key)));
     const free = records.filter(({ lock }) => lock === undefined || ownerHash(lock.owner) !== holder);
     if (free.length >= majority(servers.length)) return;
