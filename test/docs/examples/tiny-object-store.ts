@@ -6,7 +6,7 @@ export interface TinyObjectStore {
   readonly url: string;
   /** As after a disk was lost. */
   wipe(): void;
-  /** Holds up the next write of a record until `meanwhile` is done. */
+  /** Holds up the next write of a lock until `meanwhile` is done. */
   holdUp(meanwhile: () => Promise<void>): void;
   close(): Promise<void>;
 }
@@ -21,7 +21,7 @@ export async function startTinyObjectStore(): Promise<TinyObjectStore> {
     request.on("end", () => void answer());
     async function answer(): Promise<void> {
       const path = request.url ?? "";
-      if (request.method === "PUT" && path.includes("/keys/")) {
+      if (request.method === "PUT" && path.includes("/locks/")) {
         const meanwhile = held;
         held = undefined;
         await meanwhile?.();
