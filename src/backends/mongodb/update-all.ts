@@ -6,10 +6,10 @@ import { fieldOf } from "../shared/field-of.js";
 import type { BulkResult, Collection } from "./client.js";
 import { isDuplicate } from "./faults.js";
 
-/** The server runs the three parts in this order. */
+/** The server runs the three parts in this order, and then repeats the check. */
 export interface UpdateCommand {
   readonly creations: readonly Creation[];
-  /** A filter that must match a document. Otherwise the command stops before the updates. */
+  /** A filter that the metadata record must match. Otherwise the command stops. */
   readonly check: object | undefined;
   readonly updates: readonly Update[];
 }
@@ -39,13 +39,15 @@ export async function updateAll(
   { creations, check, updates }: UpdateCommand,
   { name: backend, options }: { readonly name: string; readonly options: object },
 ): Promise<number> {
-  const preparations = creations.map(({ id, fields }) => upsert({ _id: id }, fields));
   // If the filter matches nothing, the server would have to insert a document with two different ids, and
   // refuses.
-  if (check !== undefined) preparations.push(upsert(check, { _id: { ql: "never" } }));
+  const checks = check === undefined ? [] : [upsert(check, { _id: { ql: "never" } })];
+  const preparations = [...creations.map(({ id, fields }) => upsert({ _id: id }, fields)), ...checks];
   const operations = [
     ...preparations,
     ...updates.map(({ filter, fields }) => ({ updateOne: { filter, update: { $set: fields } } })),
+    // The server may stall between two statements, while another deployment reclaims it and finds no lock.
+    ...checks,
   ];
 
   let result: BulkResult;
@@ -59,21 +61,20 @@ export async function updateAll(
 
     // The server's own error could claim that nothing was written, and the locker wouldn't release the
     // earlier locks.
-    throw new BackendError(
-      "BACKEND_REFUSED",
-      { backend, detail: `a batch of writes failed midway: ${messageOf(error)}` },
-      error,
-    );
+    const isLastCheck = isConflict && stoppedAt === preparations.length + updates.length;
+    const reason = isLastCheck ? "the metadata record changed" : messageOf(error);
+    const detail = `a batch of writes failed midway: ${reason}`;
+    throw new BackendError("BACKEND_REFUSED", { backend, detail }, error);
   }
 
   // A server that only imitates MongoDB might carry on. Its grants must not count, since it may have lost its
   // data.
-  if (check !== undefined && result.upsertedIds[creations.length] !== undefined) {
+  if (Object.keys(result.upsertedIds).some((index) => Number(index) >= creations.length)) {
     const detail = "it has lost its metadata record, and did not reject a write that depends on it";
     throw new BackendError("BACKEND_REFUSED", { backend, detail });
   }
-  // Each preparation has either matched or inserted one document.
-  return result.matchedCount + result.upsertedCount - preparations.length;
+  // Each of the other statements has either matched or inserted one document.
+  return result.matchedCount + result.upsertedCount - (operations.length - updates.length);
 }
 
 /** `bulkWrite` wraps even a network error, which would then look like a refusal by the server. */

@@ -83,12 +83,6 @@ export async function raiseEverywhere(
   return { key, token, backends };
 }
 
-/**
- * Enough for tens of millions of keys. A server that stops responding hits the store's own timeout much
- * sooner.
- */
-const REWRITE_TIMEOUT_MS = 3_600_000;
-
 /** @internal */
 export async function quarantineBackend(core: LockerCore, given: string): Promise<QuarantineReport> {
   const name = fullName(core.resolved.backends, given);
@@ -104,12 +98,7 @@ export async function quarantineBackend(core: LockerCore, given: string): Promis
   // restore it.
   await queryStatusOf(core, endpoints);
   const askedAt = system.now();
-  const timeoutMs =
-    endpoint.backend.capabilities.quarantineRewritesKeys === true ? REWRITE_TIMEOUT_MS : undefined;
-  const answer = await query(core, endpoint, (session, caller) => session.quarantine(caller), {
-    once: true,
-    timeoutMs,
-  });
+  const answer = await query(core, endpoint, (session, caller) => session.quarantine(caller), { once: true });
   if (answer.kind === "fault") {
     membership.failed(endpoint, answer.error);
     throw answer.error;

@@ -74,11 +74,6 @@ export interface Capabilities {
    * so that leases survive that outage. Default 0.
    */
   readonly failoverMs?: number | undefined;
-  /**
-   * True when {@link BackendSession.quarantine} rewrites every record, so that its duration grows with the
-   * number of keys. The store must then enforce its own timeout on each request. Default false.
-   */
-  readonly quarantineRewritesKeys?: boolean | undefined;
   /** True if {@link BackendSession.list} is supported. */
   readonly lists: boolean;
   /** True if the backend notifies waiters; see {@link BackendSession.watch}. Default false. */

@@ -1,5 +1,7 @@
 /** A data loss between a request's read and its write, and the stored data. */
 import { expect } from "vitest";
+import type { Collection } from "../../../src/backends/mongodb/client.js";
+import { updateAll } from "../../../src/backends/mongodb/update-all.js";
 import { SCANNED_PER_LISTED_KEY } from "../../../src/backends/shared/listing.js";
 import { READ_ONLY } from "../../../src/core/store/session-metadata.js";
 import { acquire, ALICE, expectFault, grant, putInService } from "../../tools/kit.js";
@@ -54,20 +56,23 @@ await describeWithServer("mongodb-8", "what is stored in MongoDB", () => {
     expect(await locks.findOne({ _id: { ql: "meta" } })).not.toHaveProperty("retainUntil");
   });
 
-  test("gives every record a new generation in a quarantine, across pages", async ({
+  test("a write doesn't count if the metadata record changes while its command runs", async ({
     place,
     client,
-    session,
   }) => {
-    const theirs = client(place);
-    const locks = theirs.db(place.database).collection<Document>("locks");
-    const opened = session(backendOn(theirs, place));
-    await putInService(opened);
-    await locks.insertMany(Array.from({ length: 2_500 }, (_, n) => ({ _id: `order-${n}` })));
+    const locks = client(place).db(place.database).collection<Document>("locks");
+    const metadata = { _id: { ql: "meta" }, v: "old" } as const;
+    await locks.insertOne(metadata);
+    // No other client's write can be timed to fall between two statements, so the command makes the change.
+    const updates = [{ filter: metadata, fields: { v: "new" }, version: "new" }];
 
-    await opened.quarantine();
+    const writing = updateAll(
+      locks as unknown as Collection,
+      { creations: [], check: metadata, updates },
+      { name: "mongodb", options: {} },
+    );
 
-    expect(await locks.countDocuments({ g: { $exists: true } })).toBe(2_500);
+    await expectFault(writing, "BACKEND_REFUSED", /metadata record changed/);
   });
 
   test("a swap that saw no metadata record conflicts once there is one", async ({

@@ -9,16 +9,12 @@ import { loadConfig } from "../../../src/config/index.js";
 import { DEPLOYMENT, eventually, figure, proposal, test, timed } from "../../tools/kit.js";
 import { allStores, describeStore, start } from "../every/store.js";
 
-const KEYS = 100_000;
-/**
- * Filling every store takes ten minutes, so those whose quarantine is a single write get fewer keys by
- * default.
- */
-const FEWER_KEYS = process.env["QUORUM_LOCK_ALL_KEYS"] === "1" ? KEYS : 2_000;
+/** Filling every store with the larger number takes ten minutes. */
+const KEYS = process.env["QUORUM_LOCK_ALL_KEYS"] === "1" ? 100_000 : 2_000;
 const WRITERS = 32;
 
 /** Leaves the record of a released lock under each key, with as few requests as the store allows. */
-async function fill(backend: Backend, keys: number): Promise<void> {
+async function fill(backend: Backend): Promise<void> {
   const store = backend.open(DEPLOYMENT);
   const intent = { mayLockForMs: undefined };
   let next = 0;
@@ -28,7 +24,7 @@ async function fill(backend: Backend, keys: number): Promise<void> {
     return (await swapKey(store, key, record, { seen, underMetadata: false })) !== "conflict";
   };
   const writer = async (): Promise<void> => {
-    while (next < keys) {
+    while (next < KEYS) {
       const key = `order-${next++}`;
       // A busy machine may time out now and then.
       if (!(await write(key).catch(() => false))) await eventually(`${key} is written`, () => write(key));
@@ -47,19 +43,14 @@ for (const store of await allStores()) {
       const [backend = expect.fail("no backend")] = config.options.backends;
       const operator = locker(config.options);
       await operator.withLock("first", () => undefined);
-      const rewritesKeys = backend.capabilities.quarantineRewritesKeys === true;
-      const keys = rewritesKeys ? KEYS : FEWER_KEYS;
-      await fill(backend, keys);
+      await fill(backend);
 
       const { ms, error } = await timed(operator.admin.quarantine(backend.name));
 
       expect(error).toBeUndefined();
-      figure(`${store.server ?? store.kind}: quarantine with ${keys} keys`, `${ms.toFixed(0)} ms`);
+      figure(`${store.server ?? store.kind}: quarantine with ${KEYS} keys`, `${ms.toFixed(0)} ms`);
       expect(operator.status().backends).toMatchObject([{ state: "quarantined" }]);
-      // Rewriting the keys can outlast the quarantine. `inspect` can't read the backend again until the next
-      // acquire has restored its membership.
-      if (rewritesKeys) await operator.withLock("after", { waitMs: 90_000 }, () => undefined);
-      expect((await operator.admin.inspect(`order-${keys - 1}`)).counter).toBeGreaterThan(0n);
+      expect((await operator.admin.inspect(`order-${KEYS - 1}`)).counter).toBeGreaterThan(0n);
     });
   });
 }

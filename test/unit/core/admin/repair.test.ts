@@ -165,15 +165,6 @@ describe("quarantine", () => {
     await stage.wait(locker.acquire("key"));
   });
 
-  test("waits far longer than usual for a store that has to rewrite its keys", async () => {
-    const stage = createStage();
-    for (const each of stage.memoryBackends)
-      Object.assign(each, { capabilities: { ...each.capabilities, quarantineRewritesKeys: true } });
-    const { locker, links } = await startedClient(stage);
-    links[0]?.setDelay({ toMs: [30_000, 30_000], backMs: [0, 0] });
-    expect(await stage.wait(locker.admin.quarantine("b1"))).toMatchObject({ backend: "b1" });
-  });
-
   test("rejects for a name that no backend has, and with what the backend answers", async () => {
     const { stage, locker, links } = await startedStage();
     expect((await stage.error(locker.admin.quarantine("b9"))).message).toMatch(/"b1", "b2", "b3"/);
