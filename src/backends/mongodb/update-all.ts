@@ -2,15 +2,15 @@
  * Several conditional updates as one ordered command, which waits for the journal or the majority only once.
  */
 import { BackendError, messageOf } from "../../core/errors/errors.js";
+import { headOf } from "../../core/protocol/metadata.js";
 import { fieldOf } from "../shared/field-of.js";
-import type { BulkResult, Collection } from "./client.js";
+import { METADATA, type BulkResult, type Collection } from "./client.js";
 import { isDuplicate } from "./faults.js";
 
-/** The server runs the three parts in this order, and then repeats the check. */
 export interface UpdateCommand {
   readonly creations: readonly Creation[];
-  /** A filter that the metadata record must match. Otherwise the command stops. */
-  readonly check: object | undefined;
+  /** The metadata record that the updates depend on. It is checked before and after them. */
+  readonly metadata: { readonly value: string; readonly version: string } | undefined;
   readonly updates: readonly Update[];
 }
 
@@ -36,19 +36,18 @@ const IMMUTABLE_FIELD = 66;
  */
 export async function updateAll(
   collection: Collection,
-  { creations, check, updates }: UpdateCommand,
+  { creations, metadata, updates }: UpdateCommand,
   { name: backend, options }: { readonly name: string; readonly options: object },
 ): Promise<number> {
-  // If the filter matches nothing, the server would have to insert a document with two different ids, and
-  // refuses.
-  const checks = check === undefined ? [] : [upsert(check, { _id: { ql: "never" } })];
-  const preparations = [...creations.map(({ id, fields }) => upsert({ _id: id }, fields)), ...checks];
+  const preparations = creations.map(({ id, fields }) => upsert({ _id: id }, fields));
+  if (metadata !== undefined) preparations.push(checkMetadata({ v: metadata.version }));
   const operations = [
     ...preparations,
     ...updates.map(({ filter, fields }) => ({ updateOne: { filter, update: { $set: fields } } })),
-    // The server may stall between two statements, while another deployment reclaims it and finds no lock.
-    ...checks,
   ];
+  // The server may stall between two statements, while another deployment reclaims it and finds no lock. By
+  // now the request can only fail, not conflict, so this check lets a change of the membership pass.
+  if (metadata !== undefined) operations.push(checkMetadata({ text: withHead(headOf(metadata.value)) }));
 
   let result: BulkResult;
   try {
@@ -62,7 +61,7 @@ export async function updateAll(
     // The server's own error could claim that nothing was written, and the locker wouldn't release the
     // earlier locks.
     const isLastCheck = isConflict && stoppedAt === preparations.length + updates.length;
-    const reason = isLastCheck ? "the metadata record changed" : messageOf(error);
+    const reason = isLastCheck ? "the server was quarantined or lost its data" : messageOf(error);
     const detail = `a batch of writes failed midway: ${reason}`;
     throw new BackendError("BACKEND_REFUSED", { backend, detail }, error);
   }
@@ -81,6 +80,16 @@ export async function updateAll(
 function unwrapped(error: unknown): unknown {
   const original = fieldOf(error, "errorResponse");
   return original instanceof Error ? original : error;
+}
+
+/** If nothing matches, the server would have to insert a document with two different ids, and refuses. */
+function checkMetadata(filter: object): object {
+  return upsert({ _id: METADATA, ...filter }, { _id: { ql: "never" } });
+}
+
+/** Matches the texts that start with these words. "!" comes right after the space. */
+function withHead(head: string): object {
+  return { $gte: head, $lt: `${head}!` };
 }
 
 function upsert(filter: object, fields: object): object {

@@ -141,6 +141,11 @@ export function formatMetadata(metadata: Metadata): string {
   return [known, ...optional.filter((field) => field !== undefined)].join(" ");
 }
 
+/** The start of the text, which a new incarnation or quarantine changes, and a new membership doesn't. */
+export function headOf(text: string): string {
+  return text.split(" ", 4).join(" ");
+}
+
 /** Returns undefined if the text isn't a metadata record in this format. */
 export function parseMetadata(text: string): Metadata | undefined {
   const [, incarnation, maxValidityMs, quarantinedUntil, membership, pending, ballot, since, ...optional] =

@@ -1,8 +1,10 @@
 /** A data loss between a request's read and its write, and the stored data. */
+import { randomUUID } from "node:crypto";
 import { expect } from "vitest";
-import type { Collection } from "../../../src/backends/mongodb/client.js";
+import { METADATA, type Collection } from "../../../src/backends/mongodb/client.js";
 import { updateAll } from "../../../src/backends/mongodb/update-all.js";
 import { SCANNED_PER_LISTED_KEY } from "../../../src/backends/shared/listing.js";
+import { formatMetadata, parseMetadata, type Metadata } from "../../../src/core/protocol/metadata.js";
 import { READ_ONLY } from "../../../src/core/store/session-metadata.js";
 import { acquire, ALICE, expectFault, grant, putInService } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
@@ -56,23 +58,28 @@ await describeWithServer("mongodb-8", "what is stored in MongoDB", () => {
     expect(await locks.findOne({ _id: { ql: "meta" } })).not.toHaveProperty("retainUntil");
   });
 
-  test("a write doesn't count if the metadata record changes while its command runs", async ({
+  test("a write that overlaps a quarantine fails, but not one that overlaps a change of membership", async ({
     place,
     client,
+    session,
   }) => {
-    const locks = client(place).db(place.database).collection<Document>("locks");
-    const metadata = { _id: { ql: "meta" }, v: "old" } as const;
-    await locks.insertOne(metadata);
+    const theirs = client(place);
+    await putInService(session(backendOn(theirs, place)));
+    const locks = theirs.db(place.database).collection<Document>("locks");
     // No other client's write can be timed to fall between two statements, so the command makes the change.
-    const updates = [{ filter: metadata, fields: { v: "new" }, version: "new" }];
+    const writeDuring = async (change: Partial<Metadata>): Promise<number> => {
+      const { text: value = "", v: version = "" } = (await locks.findOne({ _id: METADATA })) ?? {};
+      const text = formatMetadata({ ...(parseMetadata(value) ?? expect.fail(value)), ...change });
+      const v = randomUUID();
+      const updates = [{ filter: { _id: METADATA }, fields: { v, text }, version: v }];
+      const command = { creations: [], metadata: { value, version }, updates };
+      return updateAll(locks as unknown as Collection, command, { name: "mongodb", options: {} });
+    };
 
-    const writing = updateAll(
-      locks as unknown as Collection,
-      { creations: [], check: metadata, updates },
-      { name: "mongodb", options: {} },
-    );
-
-    await expectFault(writing, "BACKEND_REFUSED", /metadata record changed/);
+    expect(await writeDuring({ ballot: 7n, membership: undefined })).toBe(1);
+    for (const change of [{ quarantinedUntil: 1 }, { quarantinedUntil: 10 }, { incarnation: "other" }]) {
+      await expectFault(writeDuring(change), "BACKEND_REFUSED", /was quarantined/);
+    }
   });
 
   test("a swap that saw no metadata record conflicts once there is one", async ({
