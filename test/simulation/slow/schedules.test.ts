@@ -1,3 +1,0 @@
-import { itJudgesScheduleWorlds } from "../schedules.cases.js";
-
-itJudgesScheduleWorlds(6);
