@@ -6,12 +6,9 @@ import { expect } from "vitest";
 import type { ServerName } from "../../scripts/servers.mjs";
 import { openLocker } from "../../src/config/index.js";
 import type { Locker } from "../../src/index.js";
-import { redis } from "../../src/backends/redis.js";
 import { createMetricsExporter } from "../../src/integrations/prometheus.js";
-import { createJobs } from "../../src/jobs/index.js";
-import { readJob, swapJob } from "../../src/testing/conformance/one-record.js";
 import { test } from "../cli/with-servers.js";
-import { DEPLOYMENT, eventually, test as withKit } from "../tools/kit.js";
+import { eventually } from "../tools/kit.js";
 import { describeWithServer } from "../tools/servers/needs.js";
 import { respCall } from "../tools/servers/resp-call.js";
 import { textCall } from "../tools/servers/text-call.js";
@@ -81,7 +78,7 @@ for (const { server, args, add, flush, deleteMetadata } of CACHES) {
       expect(await resultOf(locker)).toMatch(NAMED);
     });
 
-    test.concurrent("is named in errors, job warnings, metrics and check", async ({ started, cli }) => {
+    test.concurrent("is named in errors, warnings, metrics and check", async ({ started, cli }) => {
       const { port, url } = await started(server, { args });
       const env = { QUORUM_LOCK_BACKENDS: url, QUORUM_LOCK_RESTART_GUARD: "strict" };
       await using locker = await openLocker({ env });
@@ -96,10 +93,13 @@ for (const { server, args, add, flush, deleteMetadata } of CACHES) {
       expect(await resultOf(locker)).not.toMatch(/in a restart|resumes in/);
       expect(metrics.text()).toMatch(/^dlock_backend_evicting.* 1$/m);
 
-      await createJobs(locker).schedule("tick", { cron: "* * * * * *" }, () => undefined);
-      await eventually("a job warns", async () =>
-        warnings.some((text) => text.includes("skipped") && NAMED.test(text)),
+      const campaign = new AbortController();
+      const leading = locker.runAsLeader("leader", { signal: campaign.signal }, () => undefined);
+      await eventually("the candidate warns", async () =>
+        warnings.some((text) => text.includes('"leader"') && NAMED.test(text)),
       );
+      campaign.abort();
+      await Promise.allSettled([leading]);
 
       const check = cli(["check"], { env });
       expect(await check.exited).not.toBe(0);
@@ -129,42 +129,3 @@ for (const { server, args, add, flush, deleteMetadata } of CACHES) {
     });
   });
 }
-
-await describeWithServer("redis-7", "a Redis that evicts keys with an expiry", () => {
-  const args = ["--maxmemory", "4mb", "--maxmemory-policy", "volatile-ttl"];
-
-  withKit.concurrent("keeps job records, so it repeats no run", async ({ server, client, locker }) => {
-    const running = await server({ args });
-    const host = locker({ backends: [redis(client(running))], restartGuard: "off" });
-    const run = () => createJobs(host).runOnce("report", { everyMs: 86_400_000 }, () => undefined);
-    expect(await run()).toMatchObject({ ran: true });
-
-    // These expire later than any job record, so they are evicted last.
-    for (let i = 0; i < 60; i++) await running.cli("SET", `page:${i}`, PAGE, "EX", 100 * 86_400);
-    expect(await run()).toMatchObject({ ran: false, reason: "already-ran" });
-    expect((await createJobs(host).list()).map(({ name }) => name)).toEqual(["report"]);
-  });
-
-  withKit.concurrent(
-    "has its expired job records deleted by later writes",
-    async ({ server, client, after }) => {
-      const running = await server({ args });
-      const store = redis(client(running, { keyPrefix: "app:" })).open(DEPLOYMENT);
-      after(() => store.close());
-      const write = async (name: string, ms: number | undefined): Promise<unknown> => {
-        const seen = await readJob(store, name, { mayLockForMs: undefined });
-        return swapJob(store, name, "text", seen, ms && seen.now.atMostMs + ms);
-      };
-      await write("paused later", 500);
-      await write("paused later", undefined);
-      await write("once", 500);
-
-      await eventually("it is deleted", async () => {
-        await write("daily", 86_400_000);
-        return (await running.cli("EXISTS", "app:ql:{:}:once:j")) === 0;
-      });
-      const keys = (await running.cli("KEYS", "*:j")) as string[];
-      expect(keys.toSorted()).toEqual(["app:ql:{:}:daily:j", "app:ql:{:}:paused later:j"]);
-    },
-  );
-});

@@ -1,7 +1,7 @@
 /** A data loss between a request's read and its write, and the stored data. */
 import { expect } from "vitest";
 import { EMPTY_RECORD } from "../../../src/core/protocol/lock-record.js";
-import { readJob, readKey, swapJob, swapKey } from "../../../src/testing/conformance/one-record.js";
+import { readKey, swapKey } from "../../../src/testing/conformance/one-record.js";
 import { acquire, ALICE, DEPLOYMENT, expectFault, grant, putInService } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { ask, backendOn, keysOn, test } from "./kit.js";
@@ -27,26 +27,11 @@ await describeWithServer("consul", "what is stored in Consul", () => {
     expect((await ask(place, "GET", "/v1/kv/other/meta?raw")).text).toBe("foreign data");
   });
 
-  test("a job record that has its old index again after a data loss isn't replaced", async ({
+  test("a lock that has its old index again after a data loss isn't released", async ({
     place,
     session,
     after,
   }) => {
-    const opened = session(backendOn(place));
-    await putInService(opened);
-    const store = backendOn(place).open(DEPLOYMENT);
-    after(() => store.close());
-    const read = () => readJob(store, "report", { mayLockForMs: undefined });
-    const { metadata } = await read();
-
-    await opened.quarantine();
-    await swapJob(store, "report", "rival", await read());
-
-    // Consul's own writes take indexes too, so no test can make one repeat. This read has the result.
-    expect(await swapJob(store, "report", "stale", { ...(await read()), metadata })).toBe("conflict");
-  });
-
-  test("nor is a lock released that has its old index again", async ({ place, session, after }) => {
     const opened = session(backendOn(place));
     await putInService(opened);
     const store = backendOn(place).open(DEPLOYMENT);
@@ -58,6 +43,7 @@ await describeWithServer("consul", "what is stored in Consul", () => {
     await putInService(opened);
     await grant(opened, "k");
 
+    // Consul's own writes take indexes too, so no test can make one repeat. This read has the result.
     const condition = { seen: { ...(await read()), metadata }, underMetadata: false };
     expect(await swapKey(store, "k", EMPTY_RECORD, condition)).toBe("conflict");
   });

@@ -180,7 +180,7 @@ await describeWithServer("consul", "a server that is not Consul, or is unhealthy
     const writes = await pendingWrites(backendOn(server), after);
     listener = answering(status, text);
 
-    expect(await writes.job()).toBe(outcome);
+    expect(await writes.alone()).toBe(outcome);
   });
 
   test("is only reached over HTTPS if its certificate is trusted", async ({ session, after }) => {

@@ -1,7 +1,6 @@
 /** A locker's timers and connections outlive the requests that happen to create them. */
 import { expect } from "vitest";
 import { openLocker } from "../../../src/config/index.js";
-import { createJobs } from "../../../src/jobs/index.js";
 import { initServers } from "../../tools/init-servers.js";
 import { test } from "../../tools/kit.js";
 import { trackRequests } from "../../tools/track-requests.js";
@@ -32,9 +31,6 @@ export function itKeepsNoRequestAlive(store: Store): void {
       await requests.run("waits", () => locker.acquire("busy", { waitMs: 300 }).then(String, codeOf)),
     ).toBe("LOCK_HELD");
     await blocker.release();
-    await requests.run("runs a job", () =>
-      createJobs(locker).runOnce("job", { everyMs: 60_000 }, () => undefined),
-    );
 
     await requests.collected();
   });

@@ -7,27 +7,15 @@ import { hash } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { expect } from "vitest";
 import { parse } from "yaml";
-import { Replica } from "../../../src/jobs/records/replica.js";
-import { NO_JOB } from "../../../src/jobs/rules/job-record.js";
 import { addressIdsOf } from "../../../src/core/locker/endpoint/address-ids.js";
 import { formatMembership, initialMembership } from "../../../src/core/protocol/membership.js";
 import { openSession } from "../../../src/core/store/session.js";
-import { createJobs } from "../../../src/jobs/index.js";
 import { acquire, DEPLOYMENT, eventually, expectFault, grant, test } from "../../tools/kit.js";
 import { HOUR_MS, mapTexts, placeholdersOf, type Data, type OpenRaw } from "./sample.js";
 import { start, type After, type StoreOfKind } from "./store.js";
 
 const SETTINGS = { ...DEPLOYMENT, maxValidityMs: 30_000, quarantineMs: 33_000, tokenRetentionMs: HOUR_MS };
 const OWNER = "5ec2e7~3600000:web-1";
-const SCHEDULE = {
-  cron: "0 3 * * *",
-  timeZone: "UTC",
-  sinceMs: Date.parse("2025-01-20T03:00Z"),
-  nextMs: Infinity,
-  label: "web-1",
-  revision: 1,
-};
-const SCHEDULING = { record: { ...NO_JOB, schedule: SCHEDULE }, claimAgeMs: 0, mustWrite: true };
 const MARK = { key: "held", token: 42 };
 
 export function itKeepsItsFormat(store: StoreOfKind): void {
@@ -43,21 +31,19 @@ export function itKeepsItsFormat(store: StoreOfKind): void {
     await session.endQuarantine((await session.status()).identity.incarnation, { membership });
     await grant(session, "held", { owner: OWNER, ttlMs: HOUR_MS });
     await session.raiseCounter("counted", BigInt(counter));
-    await new Replica(session).merge("report", SCHEDULING);
     await raw.guard?.setUp?.();
     await raw.guard?.pass(MARK);
 
     expect(mask(await raw.dump())).toEqual(sample);
   });
 
-  test("honors the lock, the counter, the job and the mark in its sample", async ({ after, locker }) => {
+  test("honors the lock, the counter and the mark in its sample", async ({ after, locker }) => {
     const { sample, raw, backend, session, counter, fill } = await setUp(store, after);
     await raw.load(fill(sample));
     const client = locker({ backends: [backend] });
 
     expect(await session.peek()).toMatchObject({ kind: "in-service" });
     expect(await client.withLock("counted", ({ token }) => token)).toBe(counter + 1);
-    expect(await createJobs(client).get("report")).toMatchObject({ cron: SCHEDULE.cron });
 
     expect(await acquire(session, "held")).toMatchObject({ kind: "held" });
     const { lock } = await session.inspect("held");
@@ -78,7 +64,6 @@ export function itKeepsItsFormat(store: StoreOfKind): void {
       () => session.forceRelease("held"),
       () => session.raiseCounter("new", BigInt(counter)),
       () => session.quarantine(),
-      () => new Replica(session).merge("new", SCHEDULING),
     ]) {
       await expectFault(request(), "BACKEND_METADATA_MISMATCH", /newer version/);
     }

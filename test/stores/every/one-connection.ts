@@ -3,13 +3,12 @@ import { expect } from "vitest";
 import type { BackendSession } from "../../../src/core/store/backend.js";
 import { acquire, ALICE, checkFault, eventually, grant, timed } from "../../tools/kit.js";
 import type { TcpProxy } from "../../tools/servers/tcp-proxy.js";
-import { Replica } from "../../../src/jobs/records/replica.js";
 
 /** `session` has default options, and is the only client of `proxy`. */
 export async function expectOneConnection(session: BackendSession, proxy: TcpProxy): Promise<void> {
   const before = proxy.dials;
   for (let round = 0; round < 10; round++) {
-    await Promise.all([grant(session, `k${round}`), session.inspect("k0"), new Replica(session).read("job")]);
+    await Promise.all([grant(session, `k${round}`), session.inspect("k0"), session.status()]);
   }
   expect(proxy.dials).toBe(before);
   await eventually("one connection is open", async () => proxy.connections === 1);

@@ -16,7 +16,7 @@ import { eventually, putInService, test, timed, type Kit } from "../../tools/kit
 import { start, type After, type Running, type StoreOfKind } from "./store.js";
 import type { OptionTable, Trial, Variant } from "./option-table.js";
 
-const SETTINGS = { maxValidityMs: 20_000, clockSkewMs: 500, maxBlockMs: 0, fanOut: "all" } as const;
+const SETTINGS = { maxValidityMs: 20_000, clockSkewMs: 500, fanOut: "all" } as const;
 
 /** An application that locks on the store, at the server's plain URL, and on two memory backends. */
 interface Service {

@@ -1,7 +1,7 @@
 import type { Backend } from "../../../src/core/store/backend.js";
 import { lockWrite, writeOne } from "../../../src/core/store/records.js";
-import type { LockWrite, Writes } from "../../../src/core/store/store.js";
-import { readKey, swapJob } from "../../../src/testing/conformance/one-record.js";
+import type { Write, Writes } from "../../../src/core/store/store.js";
+import { readKey } from "../../../src/testing/conformance/one-record.js";
 import { DEPLOYMENT } from "../../tools/kit.js";
 import type { After } from "./store.js";
 
@@ -12,7 +12,7 @@ import type { After } from "./store.js";
 export async function pendingWrites(backend: Backend, after: After) {
   const store = backend.open(DEPLOYMENT);
   after(() => store.close());
-  const writeOf = async (key: string): Promise<LockWrite<unknown>> => {
+  const writeOf = async (key: string): Promise<Write<unknown>> => {
     const seen = await readKey(store, key, { mayLockForMs: undefined });
     const next = { lock: undefined, counter: 1n, retainUntil: seen.now.atMostMs + 600_000 };
     return lockWrite(key, next, seen);
@@ -26,7 +26,6 @@ export async function pendingWrites(backend: Backend, after: After) {
     b,
     alone: () => writeOne(store, a, condition),
     batch: (writes: Writes<unknown> = [a, b]) => store.write(writes, condition),
-    job: () => swapJob(store, "job", "text", seen),
     metadata: () => store.swapMetadata("text", seen.metadata?.version, seen.origin),
   };
 }

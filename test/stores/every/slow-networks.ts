@@ -33,7 +33,7 @@ export function itLocksOverSlowNetworks(
       const address = { host: "127.0.0.1", port: proxy.port, dir: running.dir };
       await initBackends({ backends: [connect(address, after)] });
       await use((connectTimeoutMs) =>
-        locker({ backends: [connect({ ...address, connectTimeoutMs }, after)], maxBlockMs: 0 }),
+        locker({ backends: [connect({ ...address, connectTimeoutMs }, after)] }),
       );
     },
   });

@@ -76,13 +76,13 @@ export interface Store {
   >;
   /** The lowest uptime that the server's own statistics allow. Only for a store that reports its uptime. */
   readonly uptimeAtLeastMs?: (server: Running) => Promise<number>;
-  /** Set if a swap compares its server with the origin of the read. */
-  readonly comparesOrigin?: "for locks" | "for jobs too";
+  /** True if a swap compares its server with the origin of the read. */
+  readonly comparesOrigin?: true;
   /** False for a store without a clock, which takes proposals as they are. */
   readonly clampsProposals?: boolean;
   /** False if wake-ups can't reach the client. Default: the backend's capability. */
   readonly wakes?: false;
-  /** True if concurrent locks and jobs share requests that the tests can count. */
+  /** True if concurrent locks share requests that the tests can count. */
   readonly sharesRequests?: true;
   /** False for an example that has no batch methods, and whose server shares the test's event loop. */
   readonly takesLoad?: false;

@@ -169,8 +169,8 @@ function observed(backend: Backend): Observed {
         return changed(store, {
           async write(writes, condition) {
             const outcomes = await store.write(writes, condition);
-            for (const [i, { kind, value }] of writes.entries()) {
-              if (kind === "job" || outcomes[i] === "conflict" || outcomes[i] === "skipped") continue;
+            for (const [i, { value }] of writes.entries()) {
+              if (outcomes[i] === "conflict" || outcomes[i] === "skipped") continue;
               for (const { id } of value.queue?.waiting ?? []) tickets.add(id);
             }
             return outcomes;

@@ -7,12 +7,10 @@ data:
   ql/f/held:
     value: <us+0h>
     leasedUntil: <ms+2h>
-  ql/j/report:
-    value: '{"format":1,"schedule":{"cron":"0 3 * * *","timeZone":"UTC","since":"2025-01-20T03:00:00.000Z","label":"web-1","revision":1},"runs":[],"server":{}}'
   ql/l/held:
     value: <us+0h> 5ec2e7~3600000:web-1
     leasedUntil: <ms+1h>
   ql/meta:
-    value: ql1 d.<origin>.c0ffee 30000 0 de9107ed/2.0/<member>/<member>/1 - 0 <ms+0h> length=33000
+    value: ql1 d.<origin>.c0ffee 30000 0 de9107ed/2.0/<member>/<member>/1 - 0 length=33000
   quorum-lock/server:
     value: <random>

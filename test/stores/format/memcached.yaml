@@ -1,8 +1,6 @@
 # Before you edit this sample, read "Change the stored format" in CONTRIBUTING.md.
 address: localhost:<port> ["ql"]
 data:
-  ql:job:report:
-    value: '{"format":1,"schedule":{"cron":"0 3 * * *","timeZone":"UTC","since":"2025-01-20T03:00:00.000Z","label":"web-1","revision":1},"runs":[],"server":{}}'
   ql:k:counted:
     value: '{"ql":1,"key":"counted","counter":"<us+2h>","retainUntil":<uptime+3h>}'
     expiresAt: <s+3h>
@@ -10,6 +8,6 @@ data:
     value: '{"ql":1,"key":"held","owner":"5ec2e7~3600000:web-1","fence":"<us+0h>","expiresAt":<uptime+1h>,"counter":"<us+0h>","retainUntil":<uptime+2h>}'
     expiresAt: <s+2h>
   ql:meta:
-    value: ql1 v.<origin>.0.c0ffee 30000 0 de9107ed/2.0/<member>/<member>/1 - 0 <ms+0h> length=33000
+    value: ql1 v.<origin>.0.c0ffee 30000 0 de9107ed/2.0/<member>/<member>/1 - 0 length=33000
   quorum-lock:server:
     value: <random>

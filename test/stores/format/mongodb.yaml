@@ -10,13 +10,9 @@ data:
       retainUntil: { $date: { $numberLong: <ms+2h> } }
       text: '{"ql":1,"key":"held","owner":"5ec2e7~3600000:web-1","fence":"<us+0h>","expiresAt":<ms+1h>,"counter":"<us+0h>","retainUntil":<ms+2h>}'
       v: <random>
-    - _id: { job: report }
-      v: <random>
-      text: '{"format":1,"schedule":{"cron":"0 3 * * *","timeZone":"UTC","since":"2025-01-20T03:00:00.000Z","label":"web-1","revision":1},"runs":[],"server":{}}'
-      retainUntil: null
     - _id: { ql: meta }
       v: <random>
-      text: ql1 d.c0ffee 30000 0 de9107ed/2.0/<member>/<member>/1 - 0 <ms+0h> length=33000
+      text: ql1 d.c0ffee 30000 0 de9107ed/2.0/<member>/<member>/1 - 0 length=33000
   shop.accounts:
     - _id: alice
       fence: { $numberInt: "42" }

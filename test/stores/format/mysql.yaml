@@ -12,7 +12,7 @@ data:
       - changes bigint NOT NULL DEFAULT 0
     rows:
       - k: ""
-        owner: ql1 d.<origin>.0.c0ffee 30000 0 de9107ed/2.0/<member>/<member>/1 - 0 <ms+0h> length=33000
+        owner: ql1 d.<origin>.0.c0ffee 30000 0 de9107ed/2.0/<member>/<member>/1 - 0 length=33000
         fence: "0"
         counter: "0"
         expires_at: 1970-01-01 00:00:00.000000
@@ -31,13 +31,6 @@ data:
         counter: <us+0h>
         expires_at: <utc+1h>
         retain_until: <utc+2h>
-        changes: "1"
-      - k: "\xFFreport"
-        owner: '{"format":1,"schedule":{"cron":"0 3 * * *","timeZone":"UTC","since":"2025-01-20T03:00:00.000Z","label":"web-1","revision":1},"runs":[],"server":{}}'
-        fence: "0"
-        counter: "0"
-        expires_at: 1970-01-01 00:00:00.000000
-        retain_until: 9999-12-31 00:00:00.000000
         changes: "1"
   test.quorum_lock_marks:
     columns:

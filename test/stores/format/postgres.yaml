@@ -19,7 +19,7 @@ data:
       - wait_queue text[]
     rows:
       - key: ""
-        owner: ql1 d.<origin>.c0ffee 30000 0 de9107ed/2.0/<member>/<member>/1 - 0 <ms+0h> length=33000
+        owner: ql1 d.<origin>.c0ffee 30000 0 de9107ed/2.0/<member>/<member>/1 - 0 length=33000
         fence: null
         counter: "0"
         expires_at: 1970-01-01 00:00:00+00
@@ -38,11 +38,4 @@ data:
         counter: <us+0h>
         expires_at: <utc+1h>+00
         retain_until: <utc+2h>+00
-        wait_queue: null
-      - key: \377report
-        owner: '{"format":1,"schedule":{"cron":"0 3 * * *","timeZone":"UTC","since":"2025-01-20T03:00:00.000Z","label":"web-1","revision":1},"runs":[],"server":{}}'
-        fence: null
-        counter: "0"
-        expires_at: 1970-01-01 00:00:00+00
-        retain_until: 9999-12-31 00:00:00+00
         wait_queue: null

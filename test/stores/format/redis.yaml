@@ -2,7 +2,7 @@
 address: localhost:<port> [0,"ql"]
 data:
   ql:meta:
-    value: ql1 v.<origin>.0.c0ffee 30000 0 de9107ed/2.0/<member>/<member>/1 - 0 <ms+0h> length=33000
+    value: ql1 v.<origin>.0.c0ffee 30000 0 de9107ed/2.0/<member>/<member>/1 - 0 length=33000
   ql:{:counted}:f:
     value: <us+2h>
     expiresAt: <ms+3h>
@@ -12,12 +12,6 @@ data:
   ql:{:held}:l:
     value: 5ec2e7~3600000:web-1|<us+0h>
     expiresAt: <ms+1h>
-  ql:{:}:jobs:
-    value:
-      - report
-      - inf
-  ql:{:}:report:j:
-    value: '{"format":1,"schedule":{"cron":"0 3 * * *","timeZone":"UTC","since":"2025-01-20T03:00:00.000Z","label":"web-1","revision":1},"runs":[],"server":{}}'
   "{held}:quorum-lock-mark:held":
     value: "42"
     expiresAt: <ms+1h>

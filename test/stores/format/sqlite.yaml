@@ -14,7 +14,7 @@ data:
       - retain_until_wall_ms REAL
     rows:
       - key: ""
-        owner: ql1 d.c0ffee 30000 0 de9107ed/2.0/<member>/<member>/1 - 0 <ms+0h> length=33000
+        owner: ql1 d.c0ffee 30000 0 de9107ed/2.0/<member>/<member>/1 - 0 length=33000
         fence: null
         counter: 0
         boot: null
@@ -40,12 +40,3 @@ data:
         expires_wall_ms: <ms+1h>
         written_wall_ms: <ms+0h>
         retain_until_wall_ms: <ms+2h>
-      - key: "\xFFreport"
-        owner: '{"format":1,"schedule":{"cron":"0 3 * * *","timeZone":"UTC","since":"2025-01-20T03:00:00.000Z","label":"web-1","revision":1},"runs":[],"server":{}}'
-        fence: null
-        counter: 0
-        boot: null
-        expires_monotonic_ms: null
-        expires_wall_ms: null
-        written_wall_ms: null
-        retain_until_wall_ms: null

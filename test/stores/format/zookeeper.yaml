@@ -3,9 +3,6 @@ address: localhost:<port> ["/quorum-lock"]
 data:
   /quorum-lock: ""
   /quorum-lock/clock: ""
-  /quorum-lock/jobs: ""
-  /quorum-lock/jobs/report.json: '{"format":1,"schedule":{"cron":"0 3 * * *","timeZone":"UTC","since":"2025-01-20T03:00:00.000Z","label":"web-1","revision":1},"runs":[],"server":{}}'
-  /quorum-lock/jobs/report.json/<seal>: ""
   /quorum-lock/keys: ""
   /quorum-lock/keys/88: ""
   /quorum-lock/keys/88/98e2a8552492475c01aa61898fe4cacf5f9e50f9a35cb3bbeeffdf32b07bf6: '{"ql":1,"key":"counted","counter":"<us+2h>","retainUntil":<ms+3h>}'
@@ -13,6 +10,6 @@ data:
   /quorum-lock/keys/c2: ""
   /quorum-lock/keys/c2/0dea4d876b5b8fb0a1814b43017030cea6d4ac30b2d9ae71b404d2faba49b5: '{"ql":1,"key":"held","owner":"5ec2e7~3600000:web-1","fence":"<us+0h>","expiresAt":<ms+1h>,"counter":"<us+0h>","retainUntil":<ms+2h>}'
   /quorum-lock/keys/c2/0dea4d876b5b8fb0a1814b43017030cea6d4ac30b2d9ae71b404d2faba49b5/<seal>: ""
-  /quorum-lock/meta: ql1 d.c0ffee 30000 0 de9107ed/2.0/<member>/<member>/1 - 0 <ms+0h> length=33000
+  /quorum-lock/meta: ql1 d.c0ffee 30000 0 de9107ed/2.0/<member>/<member>/1 - 0 length=33000
   /quorum-lock/meta/<seal>: ""
   /quorum-lock/server: <random>

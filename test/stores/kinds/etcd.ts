@@ -61,8 +61,8 @@ const newest: Store = {
     metadata: ({ port }, place) => deleteAll(port, [`${place}/meta`]),
   },
   expiries: {
-    async leftMs({ port, place }, kind, name) {
-      const key = btoa(`${place}/${kind === "job" ? "j" : "f"}/${name}`);
+    async leftMs({ port, place }, name) {
+      const key = btoa(`${place}/f/${name}`);
       const { kvs: [found] = [] } = (await ask(port, "kv/range", { key })) as { kvs?: { lease?: string }[] };
       if (found?.lease === undefined) return found === undefined ? 0 : Infinity;
       const { TTL } = (await ask(port, "lease/timetolive", { ID: found.lease })) as { TTL: string };
@@ -70,11 +70,9 @@ const newest: Store = {
     },
     // A lock moves to a new lease, which lasts for whole seconds.
     roundsRewritesMs: 1_000,
-    // Records share leases, and a counter that is more than a day ahead of the clock gets none.
-    surplusMs(kind, wantedMs, { tokenRetentionMs }) {
-      if (kind === "job") return wantedMs * 0.05;
-      return wantedMs > 86_400_000 ? Infinity : tokenRetentionMs * 0.1;
-    },
+    // Counters share leases, and one that is more than a day ahead of the clock gets none.
+    surplusMs: (wantedMs, { tokenRetentionMs }) =>
+      wantedMs > 86_400_000 ? Infinity : tokenRetentionMs * 0.1,
   },
   async login(_, after) {
     // All users of a server need a password, or none.

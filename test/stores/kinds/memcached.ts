@@ -53,8 +53,8 @@ const newest: Store = {
     return (Number(/STAT uptime (\d+)/.exec(stats)?.[1]) - 3) * 1_000;
   },
   expiries: {
-    async leftMs({ port, place }, kind, name) {
-      const key = kind === "job" ? `${place}:job:${name}` : itemKeyOf(place, name);
+    async leftMs({ port, place }, name) {
+      const key = itemKeyOf(place, name);
       const reply = await textCall({ port, timeoutMs: 30_000, end: "\r\n" }, `mg ${key} t\r\n`);
       const seconds = Number(/^HD t(-?\d+)/.exec(reply)?.[1] ?? 0);
       return seconds === -1 ? Infinity : seconds * 1_000;

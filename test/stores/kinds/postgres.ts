@@ -3,8 +3,6 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import pg from "pg";
 import { postgres } from "../../../src/backends/postgres.js";
-import { jobRowKey } from "../../../src/backends/shared/sql-server.js";
-import { msUntil } from "../../conformance/expiries.js";
 import { startPostgres } from "../../tools/servers/start-sql.js";
 import { startPgbouncer } from "../../tools/servers/start-pgbouncer.js";
 import { PASSWORDS, type After, type Running, type Store } from "../every/store.js";
@@ -65,7 +63,7 @@ const direct: Store = {
   runs: "day",
   args: MANY_CONNECTIONS,
   atOnce: 5,
-  comparesOrigin: "for jobs too",
+  comparesOrigin: true,
   connect({ host, port, place, connectTimeoutMs }, after) {
     const pool = new pg.Pool({ ...ADMIN, host, port, connectionTimeoutMillis: connectTimeoutMs });
     pool.on("error", () => undefined);
@@ -79,14 +77,6 @@ const direct: Store = {
   },
   urlEndings: ["", "?schema=app", "?options=-c%20search_path%3Dapp"],
   wipe: (server, place) => query(server, `DROP TABLE IF EXISTS quorum_lock."${place}"`),
-  expiries: {
-    async leftMs(address, kind, name) {
-      if (kind === "counter") return undefined;
-      const select = `SELECT extract(epoch FROM retain_until) * 1000 AS ms FROM quorum_lock."${address.place}"`;
-      const { rows } = await query(address, `${select} WHERE key = $1`, [jobRowKey(name)]);
-      return msUntil(rows[0]?.["ms"]);
-    },
-  },
   login,
   example: {
     packages: ["pg"],

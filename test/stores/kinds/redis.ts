@@ -23,13 +23,12 @@ import {
 type ClientName = keyof typeof EVERY_CLIENT;
 
 const expiries: NonNullable<Store["expiries"]> = {
-  async leftMs({ port, place }, kind, name) {
-    const key = kind === "job" ? `${place}:{:}:${name}:j` : `${place}:{:${name}}:f`;
-    const ms = Number(await respCall({ port, timeoutMs: 30_000 }, ["PTTL", key]));
+  async leftMs({ port, place }, key) {
+    const ms = Number(await respCall({ port, timeoutMs: 30_000 }, ["PTTL", `${place}:{:${key}}:f`]));
     return ms === -1 ? Infinity : Math.max(0, ms);
   },
   // The fast path gives a counter the same TTL under every lock that is not a long lock.
-  surplusMs: (kind, _, { maxValidityMs }) => (kind === "counter" ? maxValidityMs : 0),
+  surplusMs: (_, { maxValidityMs }) => maxValidityMs,
 };
 
 function deleteAll(port: number, keys: readonly string[]): Promise<unknown> {
@@ -110,7 +109,7 @@ export const stores: readonly Store[] = [
     isCore: true,
     lists: ["conformance", "faults", "waiting"],
     distrustsRestarts: true,
-    comparesOrigin: "for locks",
+    comparesOrigin: true,
     evict,
     async uptimeAtLeastMs({ port }) {
       const info = String(await respCall({ port, timeoutMs: 5_000 }, ["INFO", "server"]));

@@ -5,8 +5,6 @@ import { join } from "node:path";
 import Database from "libsql";
 import { sqlite } from "../../../src/backends/sqlite.js";
 import type { SqliteFile } from "../../../src/backends/sqlite/client.js";
-import { jobRowKey } from "../../../src/backends/shared/sql-server.js";
-import { msUntil } from "../../conformance/expiries.js";
 import type { Running, Store } from "../every/store.js";
 import { other, same, type OptionTable } from "../every/option-table.js";
 
@@ -44,16 +42,6 @@ export const stores: readonly Store[] = (["normal", "full"] as const).map((synch
     const client = new Database(url.replace("sqlite:", ""));
     after(() => client.close());
     return sqlite(client);
-  },
-  expiries: {
-    async leftMs({ dir, place }, kind, name) {
-      if (kind === "counter") return undefined;
-      const client = new Database(join(dir, `${place}.db`));
-      const sql = "SELECT retain_until_wall_ms AS ms FROM quorum_lock WHERE key = ?";
-      const [row] = client.prepare(sql).all([jobRowKey(name)]) as { readonly ms: unknown }[];
-      client.close();
-      return msUntil(row?.ms);
-    },
   },
   async wipe({ dir }, place) {
     for (const each of [".db", ".db-wal", ".db-shm"]) await rm(join(dir, place + each), { force: true });

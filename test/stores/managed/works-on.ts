@@ -4,7 +4,6 @@ import { promisify } from "node:util";
 import { expect } from "vitest";
 import { openLocker } from "../../../src/config/index.js";
 import type { Locker } from "../../../src/index.js";
-import { createJobs } from "../../../src/jobs/index.js";
 import { MAIN } from "../../cli/running-cli.js";
 import { eventually, test } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
@@ -24,7 +23,7 @@ function bootstrap(locker: Locker): Promise<unknown> {
 
 export async function describeProfile({ service, server, start, changesServers }: Profile): Promise<void> {
   await describeWithServer(server, `an imitation of ${service}`, () => {
-    test.concurrent("runs locks, a schedule and check from a URL", async ({ after }) => {
+    test.concurrent("runs locks, a leader and check from a URL", async ({ after }) => {
       const { url, env: settings, sleep } = await start(after);
       const env = { ...QUICK, ...settings, QUORUM_LOCK_BACKENDS: url };
       const [one, other] = [await openLocker({ env }), await openLocker({ env })];
@@ -38,17 +37,14 @@ export async function describeProfile({ service, server, start, changesServers }
       await first.release();
       expect(await waiting).toBeGreaterThan(first.token);
 
-      const runs: number[] = [];
-      for (const locker of [one, other]) {
+      const tokens: number[] = [];
+      const campaigns = [one, other].map((locker) => {
         locker.on("warning", () => undefined);
-        await createJobs(locker).schedule("tick", { cron: "* * * * * *" }, ({ scheduledAt }) =>
-          runs.push(scheduledAt.getTime()),
-        );
-      }
-      await eventually("two runs", async () => runs.length >= 2);
-      expect((await createJobs(one).list()).map(({ name }) => name)).toEqual(["tick"]);
-      await Promise.all([one.close({ drainMs: 5_000 }), other.close({ drainMs: 5_000 })]);
-      expect(new Set(runs).size).toBe(runs.length);
+        return locker.runAsLeader("leader", {}, ({ token }) => void tokens.push(token));
+      });
+      await Promise.all(campaigns);
+      expect(tokens[1]).toBeGreaterThan(tokens[0] ?? Infinity);
+      await Promise.all([one.close(), other.close()]);
 
       await sleep?.();
       const check = await run(process.execPath, [MAIN, "check"], { env: { ...process.env, ...env } });

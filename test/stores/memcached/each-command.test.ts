@@ -3,7 +3,6 @@ import { once } from "node:events";
 import { connect, createServer, type AddressInfo } from "node:net";
 import { expect } from "vitest";
 import { memcached } from "../../../src/backends/memcached.js";
-import type { BackendSession } from "../../../src/core/store/backend.js";
 import { acquire, BOB, grant, putInService } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { test } from "./kit.js";
@@ -12,46 +11,22 @@ const HEADER_BYTES = 24;
 const BODY_LENGTH_OFFSET = 8;
 /** FlushQ of the binary protocol, which has no reply. */
 const FLUSH = Buffer.concat([Buffer.of(0x80, 0x18)], HEADER_BYTES);
-const READ = { mayLockForMs: undefined };
-
-/** Each stores something, and returns a check that its loss doesn't go unnoticed. */
-const OPERATIONS: Record<string, (session: BackendSession) => Promise<() => Promise<void>>> = {
-  async "a rival's acquire"(session) {
-    await grant(session, "k", { ttlMs: 60_000 });
-    return async () => expect((await acquire(session, "k", { owner: BOB })).kind).not.toBe("granted");
-  },
-  async "the read of a job's record"({ jobTexts }) {
-    const before = await jobTexts.read("job", READ);
-    await jobTexts.swap("job", "has run", before);
-    return async () => {
-      const { job, metadata, losses } = await jobTexts.read("job", READ);
-      const looksIntact = metadata?.value === before.metadata?.value && losses === before.losses;
-      expect(job === undefined && looksIntact, "the job seems never to have run").toBe(false);
-    };
-  },
-};
 
 await describeWithServer("memcached-1.6.38", "a flush before each command in turn", () => {
-  test.for(Object.entries(OPERATIONS))(
-    "doesn't mislead %s",
-    async ([, prepare], { server, client, session, after }) => {
-      for (let position = 0; ; position++) {
-        let commandsLeft = Infinity;
-        const proxy = await flushingProxy(
-          (await server("memcached-1.6.38")).port,
-          () => commandsLeft-- === 0,
-        );
-        after(() => proxy.close());
-        const own = session(memcached(client(proxy.address() as AddressInfo)));
-        await putInService(own);
-        const check = await prepare(own);
+  test("doesn't mislead a rival's acquire", async ({ server, client, session, after }) => {
+    for (let position = 0; ; position++) {
+      let commandsLeft = Infinity;
+      const proxy = await flushingProxy((await server("memcached-1.6.38")).port, () => commandsLeft-- === 0);
+      after(() => proxy.close());
+      const own = session(memcached(client(proxy.address() as AddressInfo)));
+      await putInService(own);
+      await grant(own, "k", { ttlMs: 60_000 });
 
-        commandsLeft = position;
-        await check();
-        if (commandsLeft >= 0) return expect(position).toBeGreaterThan(1);
-      }
-    },
-  );
+      commandsLeft = position;
+      expect((await acquire(own, "k", { owner: BOB })).kind).not.toBe("granted");
+      if (commandsLeft >= 0) return expect(position).toBeGreaterThan(1);
+    }
+  });
 });
 
 /** Asks `mustFlush` before it forwards each command. */

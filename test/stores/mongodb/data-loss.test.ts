@@ -5,7 +5,6 @@ import { METADATA, type Collection } from "../../../src/backends/mongodb/client.
 import { updateAll } from "../../../src/backends/mongodb/update-all.js";
 import { SCANNED_PER_LISTED_KEY } from "../../../src/backends/shared/listing.js";
 import { formatMetadata, parseMetadata, type Metadata } from "../../../src/core/protocol/metadata.js";
-import { READ_ONLY } from "../../../src/core/store/session-metadata.js";
 import { acquire, ALICE, expectFault, grant, putInService } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { pendingWrites } from "../every/pending-writes.js";
@@ -93,23 +92,6 @@ await describeWithServer("mongodb-8", "what is stored in MongoDB", () => {
     await session(backend).status();
 
     expect(await writes.alone()).toBe("conflict");
-  });
-
-  test("a job record without a version can be replaced, but only once", async ({
-    place,
-    client,
-    session,
-  }) => {
-    const theirs = client(place);
-    await theirs
-      .db(place.database)
-      .collection<Document>("locks")
-      .insertOne({ _id: { job: "j" }, text: "edited" });
-    const { jobTexts } = session(backendOn(theirs, place));
-    const seen = await jobTexts.read("j", READ_ONLY);
-
-    expect(await jobTexts.swap("j", "first", seen)).not.toBe("conflict");
-    expect(await jobTexts.swap("j", "second", seen)).toBe("conflict");
   });
 
   test("a page of the list ends after a bounded number of free keys", async ({ place, client, session }) => {

@@ -144,11 +144,11 @@ await describeWithServer("mongodb-8", "errors of the driver and the server", () 
   });
 
   test.for([
-    ["job", { errorCode: 13 }, "BACKEND_NO_PERMISSION"],
+    ["alone", { errorCode: 13 }, "BACKEND_NO_PERMISSION"],
     ["batch", { errorCode: 13 }, "BACKEND_NO_PERMISSION"],
     ["batch", { closeConnection: true }, "BACKEND_DISCONNECTED"],
   ] as const)(
-    "the write of a %s that meets %j fails with %s",
+    "a write (%s) that meets %j fails with %s",
     async ([write, fault, code], { place, client, after }) => {
       const theirs = client(place);
       const writes = await pendingWrites(backendOn(theirs, place), after);

@@ -27,7 +27,7 @@ interface Place {
 
 /** A document of the adapter or of another application. */
 export interface Document {
-  _id: string | { ql: "meta" } | { job: string };
+  _id: string | { ql: "meta" };
   v?: string;
   text?: string;
   retainUntil?: Date;

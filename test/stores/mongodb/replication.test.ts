@@ -2,7 +2,7 @@
 import { MongoClient } from "mongodb";
 import { afterAll, beforeAll, expect } from "vitest";
 import { mongodb } from "../../../src/backends/mongodb.js";
-import { readJob, readKey } from "../../../src/testing/conformance/one-record.js";
+import { readKey } from "../../../src/testing/conformance/one-record.js";
 import { acquire, DEPLOYMENT, eventually, putInService, timed } from "../../tools/kit.js";
 import { adminCommand, startReplicaSet, type ReplicaSet } from "../../tools/servers/mongodb-replica-set.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
@@ -27,7 +27,7 @@ await describeWithServer("mongodb-8", "a primary whose secondary has stopped rep
   });
 
   const locksIn = (database: string) =>
-    theirs.db(database).collection<{ _id: string | { job: string } | { ql: string } }>("locks");
+    theirs.db(database).collection<{ _id: string | { ql: string } }>("locks");
   const setStopped = (mode: "alwaysOn" | "off"): Promise<unknown> =>
     adminCommand(set.members[1] ?? expect.fail("no secondary"), {
       configureFailPoint: "stopReplProducer",
@@ -55,7 +55,7 @@ await describeWithServer("mongodb-8", "a primary whose secondary has stopped rep
     await acquiring;
   });
 
-  test("shows neither a job record nor a metadata record that only it has", async ({ session, after }) => {
+  test("shows neither a lock record nor a metadata record that only it has", async ({ session, after }) => {
     const backend = mongodb(theirs, { database: "reads" });
     await putInService(session(backend));
     const store = backend.open(DEPLOYMENT);
@@ -65,11 +65,11 @@ await describeWithServer("mongodb-8", "a primary whose secondary has stopped rep
     after(() => setStopped("off"));
 
     const change = { $set: { v: "unreplicated", text: "unreplicated" } };
-    for (const _id of [{ job: "report" }, { ql: "meta" }]) {
+    for (const _id of ["report", { ql: "meta" }]) {
       await locksIn("reads").updateOne({ _id }, change, { ...PRIMARY_ONLY, upsert: true });
     }
 
-    expect((await readJob(store, "report", { mayLockForMs: undefined })).job).toBeUndefined();
+    expect((await readKey(store, "report", { mayLockForMs: undefined })).key).toBeUndefined();
     expect((await readKey(store, "k", { mayLockForMs: 1_000 })).metadata).toEqual(metadata);
   });
 

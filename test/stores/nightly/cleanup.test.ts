@@ -5,7 +5,7 @@
 import { expect, vi } from "vitest";
 import type { Backend, ListPage } from "../../../src/core/store/backend.js";
 import type { Store } from "../../../src/core/store/store.js";
-import { readJob, readKey, swapJob, swapKey } from "../../../src/testing/conformance/one-record.js";
+import { readKey, swapKey } from "../../../src/testing/conformance/one-record.js";
 import {
   ALICE,
   DEPLOYMENT,
@@ -47,10 +47,9 @@ for (const described of await allStores()) {
 
   await describeStore(described, "deployment", () => {
     // Consul and ZooKeeper purge one of 256 folders at a time, so it takes 64,000 keys to get around once.
-    const cases = [...(SQL.includes(kind) ? ["counter"] : []), ...(SWEPT.includes(kind) ? ["job"] : [])];
-    test.for(cases)(
-      "purges an expired %s record for each new one, at 1,000 keys a second",
-      async (what, { served: { backend }, session, after }) => {
+    test.runIf(SQL.includes(kind))(
+      "purges an expired counter for each new one, at 1,000 keys a second",
+      async ({ served: { backend }, session, after }) => {
         // The adapter's clock advances only with the traffic, so the result doesn't depend on the machine's
         // speed.
         let nowMs = performance.now();
@@ -61,23 +60,21 @@ for (const described of await allStores()) {
         after(() => filler.close());
         const traffic = session({ ...backend, open: () => store });
         await putInService(traffic);
-        const write = what === "job" ? writeJob : writeCounter;
-        await forEachKey("expired", 1.5 * RECORDS, (key) => write(filler, key, -HOUR_MS));
+        await forEachKey("expired", 1.5 * RECORDS, (key) => writeCounter(filler, key, -HOUR_MS));
 
         await forEachKey("new", RECORDS, async (key) => {
           nowMs++;
           await grant(traffic, key);
-          if (what === "job") await writeJob(store, key, HOUR_MS);
           await traffic.release(key, ALICE);
         });
         clock.mockRestore();
 
         async function countMissing(prefix: string, count: number): Promise<number> {
           const intent = { ...INTENT, readOnly: true } as const;
-          const found = await forEachKey(prefix, count, async (key) =>
-            what === "job"
-              ? (await readJob(filler, key, intent)).job
-              : (await readKey(filler, key, intent)).key,
+          const found = await forEachKey(
+            prefix,
+            count,
+            async (key) => (await readKey(filler, key, intent)).key,
           );
           return found.filter((record) => record === undefined).length;
         }
@@ -90,7 +87,7 @@ for (const described of await allStores()) {
       },
     );
 
-    test("lists locks and jobs among released records, which stay on the server if it can filter", async ({
+    test("lists locks among released records, which stay on the server if it can filter", async ({
       served: { backend, bytesReceived },
       session,
     }) => {
@@ -98,7 +95,6 @@ for (const described of await allStores()) {
       const opened = session({ ...backend, open: () => store }, { maxValidityMs: HOUR_MS });
       await putInService(opened);
       await forEachKey("order", RECORDS, (key) => writeCounter(store, key, HOUR_MS));
-      await writeJob(store, "job", HOUR_MS);
       // With a page size of 2, some of these are at the edge of a scan, and some overflow a page.
       const held = [19, 20, 21, 100, 101, 102, 103, 104, RECORDS - 1].map((n) => keyAt("order", n));
       for (const key of held) await grant(opened, key, { ttlMs: HOUR_MS });
@@ -106,7 +102,6 @@ for (const described of await allStores()) {
 
       const before = bytesReceived();
       expect(await list(500)).toEqual(held);
-      expect(await allPages((cursor) => opened.jobTexts.list({ cursor, pageSize: 500 }))).toEqual(["job"]);
       // A key alone has 11 bytes.
       if (FILTERING.includes(kind)) expect((bytesReceived() - before) / RECORDS).toBeLessThan(5);
       expect(await list(2)).toEqual(held);
@@ -134,13 +129,6 @@ function writeCounter(store: Store<unknown>, key: string, retentionMs: number): 
     const seen = await readKey(store, key, INTENT);
     const record = { lock: undefined, counter: proposal(), retainUntil: seen.now.atMostMs + retentionMs };
     return swapKey(store, key, record, { seen, underMetadata: false });
-  });
-}
-
-function writeJob(store: Store<unknown>, name: string, retentionMs: number): Promise<void> {
-  return written(async () => {
-    const seen = await readJob(store, name, INTENT);
-    return swapJob(store, name, "text", seen, seen.now.atMostMs + retentionMs);
   });
 }
 

@@ -1,7 +1,4 @@
-/**
- * The renewal worker opens its own connections, with a copy of the client's settings. These tests block this
- * process under each kind of login and TLS setting. The certificates are for locks.internal.
- */
+/** Each way to log in with a client certificate. The certificates are for locks.internal. */
 import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -25,9 +22,7 @@ import { certificate, requirePostgresTls, startTlsProxy } from "../../tools/serv
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { respCall } from "../../tools/servers/resp-call.js";
 import { startServer, type RunningServer } from "../../tools/servers/start-server.js";
-import { startTcpProxy } from "../../tools/servers/tcp-proxy.js";
-import { chosenStores, describeStore, start, type After } from "../every/store.js";
-import { BLOCK_MS, TTL_MS } from "../several/blocked-job.js";
+import type { After } from "../every/store.js";
 
 const FILES = { ca: certificate("ca.pem"), cert: certificate("client.pem"), key: certificate("client.key") };
 const servername = "locks.internal";
@@ -49,60 +44,6 @@ async function opened(backend: string | Backend, after: After): Promise<Backend>
   const config = await loadConfig({ file: false, env: {}, backends: [backend] });
   after(() => config.close());
   return config.options.backends[0] as Backend;
-}
-
-/** Takes a lock on each backend, and blocks under all of them. Resolves to what became of each. */
-async function blockUnder(
-  backends: Backends,
-  after: After,
-  prepare?: () => unknown,
-): Promise<Record<string, string>> {
-  const outcomes: Record<string, string> = {};
-  let hasBlocked = false;
-
-  async function nest([next, ...rest]: readonly (readonly [string, string | Backend])[]): Promise<void> {
-    if (next === undefined) {
-      await prepare?.();
-      hasBlocked = true;
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, BLOCK_MS);
-      return;
-    }
-
-    const [name, backend] = next;
-    await using locker = createLocker({ backends: [await opened(backend, after)], ttlMs: TTL_MS });
-    let warned = "";
-    locker.on("warning", ({ code, message }) => {
-      if (code === "NO_RENEWAL_WORKER") warned = hasBlocked ? `, warned: ${message}` : ", warned beforehand";
-    });
-    const outcome = await locker
-      .withLock(name, { waitMs: 20_000 }, () => nest(rest))
-      .then(
-        () => "kept",
-        (error: { code: string; message: string }) => (error.code === "LEASE_LOST" ? "lost" : error.message),
-      );
-    outcomes[name] = outcome + warned;
-  }
-
-  await nest(Object.entries(backends));
-  return outcomes;
-}
-
-for (const store of await chosenStores()) {
-  const { login } = store;
-  if (login === undefined || store.only === "the server") continue;
-  await describeStore(store, "faults", () => {
-    test("a blocked job keeps its lock with a password, or is warned of a password function", async ({
-      after,
-    }) => {
-      const server = await start(store);
-      after(() => server.stop());
-      const { backends } = await login(server, after);
-      const outcomes = await blockUnder(Object.fromEntries(backends.entries()), after);
-      const [withText, ...others] = Object.values(outcomes);
-      expect(withText).toBe("kept");
-      for (const outcome of others) expect(["kept", "lost, warned beforehand"]).toContain(outcome);
-    });
-  });
 }
 
 /** A server that requires a client certificate. */
@@ -252,15 +193,17 @@ function temporaryFolder(after: After): string {
 
 for (const [name, secure] of Object.entries(SECURED)) {
   await describeWithServer(name as ServerName, "with a client certificate", () => {
-    test("a blocked job keeps its lock", async ({ after }) => {
+    test("every way to log in gets a lock", async ({ after }) => {
       const { url, driverUrl, others } = await secure(after, temporaryFolder(after));
       const backends = {
         url: url + tlsQuery(FILES),
         ...(driverUrl && { driverUrl: driverUrl(FILES) }),
         ...others,
       };
-      const allKept = Object.fromEntries(Object.keys(backends).map((each) => [each, "kept"]));
-      expect(await blockUnder(backends, after)).toEqual(allKept);
+      for (const [way, backend] of Object.entries(backends)) {
+        await using locker = createLocker({ backends: [await opened(backend, after)] });
+        expect(await locker.withLock(way, { waitMs: 20_000 }, () => "locked"), way).toBe("locked");
+      }
     });
 
     test("a new connection uses the files as they are now", async ({ after }) => {
@@ -279,25 +222,3 @@ for (const [name, secure] of Object.entries(SECURED)) {
     });
   });
 }
-
-await describeWithServer("postgres", "a renewal worker that can't connect", (name) => {
-  test("causes a warning that says why, before the call rejects", async ({ after }) => {
-    const server = await started(name, after);
-    const admin = new pg.Client(server.url);
-    await admin.connect();
-    after(() => admin.end());
-    await admin.query("CREATE ROLE app LOGIN SUPERUSER");
-    const proxy = await startTcpProxy({ targetPort: server.port });
-    after(() => proxy.close());
-
-    const backends = {
-      refused: server.url.replace("postgres@", "app@"),
-      // The proxy runs on this thread, so it doesn't reply during the block.
-      silent: server.url.replace(`:${server.port}`, `:${proxy.port}`),
-    };
-    expect(await blockUnder(backends, after, () => admin.query("ALTER ROLE app NOLOGIN"))).toEqual({
-      refused: expect.stringMatching(/^lost, warned: .*could not connect.*not permitted to log in/) as string,
-      silent: expect.stringMatching(/^lost, warned: .*could not connect/) as string,
-    });
-  });
-});

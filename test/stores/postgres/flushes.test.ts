@@ -6,7 +6,7 @@ import { postgres } from "../../../src/backends/postgres.js";
 import { openSession } from "../../../src/core/store/session.js";
 import { READ_ONLY } from "../../../src/core/store/session-metadata.js";
 import { lockWrite } from "../../../src/core/store/records.js";
-import { readJob, readKey, swapJob } from "../../../src/testing/conformance/one-record.js";
+import { readKey } from "../../../src/testing/conformance/one-record.js";
 import { EMPTY_RECORD } from "../../../src/core/protocol/lock-record.js";
 import { ALICE, BOB, DEPLOYMENT, grant, proposal } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
@@ -42,15 +42,13 @@ const test = baseTest.extend("observed", async ({ inUse, pool, after }) => {
 });
 
 await describeWithServer("postgres", "a commit", () => {
-  test("waits for the disk if it grants a lock or writes a job record", async ({
+  test("waits for the disk if it grants a lock or raises a counter", async ({
     observed: { session, slowPath, flushes },
   }) => {
-    const { jobTexts } = session;
-    const seen = await jobTexts.read("job", READ_ONLY);
     expect(await flushes(() => grant(session, "fast"))).toBe(true);
     expect(await flushes(() => grant(slowPath, "slow"))).toBe(true);
     expect(await flushes(() => Promise.all(["a", "b"].map((key) => grant(slowPath, key))))).toBe(true);
-    expect(await flushes(() => jobTexts.swap("job", "text", seen))).toBe(true);
+    expect(await flushes(() => session.raiseCounter("raised", 7n))).toBe(true);
   });
 
   test("doesn't wait if it only adds or removes a ticket", async ({
@@ -69,9 +67,8 @@ await describeWithServer("postgres", "a commit", () => {
     observed: { session, store, client, flushes },
   }) => {
     await grant(session, "k");
-    const [seen, job] = [await readKey(store, "k", READ_ONLY), await readJob(store, "job", READ_ONLY)];
+    const seen = await readKey(store, "k", READ_ONLY);
     await session.release("k", ALICE);
-    await swapJob(store, "job", "first", job);
     const stale = lockWrite("k", EMPTY_RECORD, seen);
     const condition = { seen, underMetadata: false };
 
@@ -79,6 +76,5 @@ await describeWithServer("postgres", "a commit", () => {
     const { rows } = await client.query("SELECT xmax::text FROM quorum_lock WHERE key = 'k'");
     expect(rows).toEqual([{ xmax: "0" }]);
     expect(await flushes(() => store.write([stale], condition))).toBe(false);
-    expect(await flushes(() => swapJob(store, "job", "second", job))).toBe(false);
   });
 });

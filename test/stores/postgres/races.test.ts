@@ -62,16 +62,6 @@ await describeWithServer("postgres", "between a read and its write", () => {
     ]);
   });
 
-  test("a job swap doesn't replace a record that has just been written", async ({ inUse }) => {
-    const { session, client } = await inUse();
-    const { jobTexts } = session;
-    await jobTexts.swap("job", "first", await jobTexts.read("job", READ_ONLY));
-    const seen = await jobTexts.read("job", READ_ONLY);
-
-    const change = "UPDATE quorum_lock SET owner = 'second' WHERE owner = 'first'";
-    expect(await overtaken(client, () => jobTexts.swap("job", "third", seen), change)).toBe("conflict");
-  });
-
   test("a write follows a table that has moved, and conflicts if it is gone", async ({
     inUse,
     pool,
@@ -81,9 +71,9 @@ await describeWithServer("postgres", "between a read and its write", () => {
     const writes = await pendingWrites(postgres(pool(server)), after);
 
     await client.query("ALTER TABLE quorum_lock SET SCHEMA public");
-    expect(await writes.job()).toBe("written");
+    expect(await writes.alone()).toBe("written");
     await client.query("DROP TABLE quorum_lock");
-    expect(await writes.alone()).toBe("conflict");
+    expect(await writes.batch([writes.b])).toEqual(["conflict"]);
   });
 
   test("a write of the metadata record waits eight times for its locked row", async ({

@@ -1,13 +1,9 @@
 /** Only a durable, acknowledged write counts as success; see `core/store/next-or-rewrite.ts`. */
 import { expect } from "vitest";
 import type pg from "pg";
-import { postgres } from "../../../src/backends/postgres.js";
-import { NO_JOB } from "../../../src/jobs/rules/job-record.js";
 import { acquire, ALICE, eventually, expectFault, grant, proposal } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { startPgbouncer } from "../../tools/servers/start-pgbouncer.js";
-import { Replica } from "../../../src/jobs/records/replica.js";
-import { createJobs } from "../../../src/jobs/index.js";
 import { test } from "./replication.js";
 
 const LONG = ALICE.replace(/^\w+/, "$&~120000");
@@ -33,7 +29,6 @@ await describeWithServer("pgbouncer", "a primary without its synchronous standby
       const [session, operator] = [await ready(pooler ?? server), await admin(server)];
       for (const key of ["extended", "forced", "long"])
         await grant(session, key, { owner: LONG, ttlMs: 120_000 });
-      const record = { ...NO_JOB, claim: { scheduledMs: 1_000, revision: 1 } };
       const requests: readonly (() => Promise<unknown>)[] = [
         () => acquire(session, "new", { ttlMs: 120_000 }),
         () =>
@@ -41,7 +36,6 @@ await describeWithServer("pgbouncer", "a primary without its synchronous standby
         () => session.release("long", LONG),
         () => session.forceRelease("forced"),
         () => session.raiseCounter("raised", 7n),
-        () => new Replica(session).merge("job", { record, claimAgeMs: 0, mustWrite: true }),
         () => session.updateMembership({ ballot: 7n }),
         () => session.quarantine(),
       ];
@@ -60,26 +54,4 @@ await describeWithServer("pgbouncer", "a primary without its synchronous standby
       );
     },
   );
-
-  test("confirms no change to a job, however often the operator repeats it", async ({
-    postgresServer,
-    pool,
-    locker,
-    admin,
-    reload,
-  }) => {
-    const server = await postgresServer();
-    const operator = await admin(server);
-    const host = locker({ backends: [postgres(pool(server))], clockSkewMs: 0 });
-    await host.admin.bootstrap();
-    await createJobs(host).runOnce("payouts", { everyMs: 60_000, ifUnknown: "run" }, () => undefined);
-    await reload(server, "synchronous_standby_names", "nobody");
-
-    for (const command of ["the first command", "its repeat"]) {
-      await eventually("it is connected", () => createJobs(host).get("payouts"));
-      await expect(canceling(operator, createJobs(host).forget("payouts")), command).rejects.toThrow(
-        /^backend /,
-      );
-    }
-  });
 });

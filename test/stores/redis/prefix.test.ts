@@ -4,7 +4,6 @@ import { expect } from "vitest";
 import { redis } from "../../../src/backends/redis.js";
 import { keyStart, lockKey } from "../../../src/backends/redis/keys.js";
 import { openLocker } from "../../../src/config/index.js";
-import { createJobs } from "../../../src/jobs/index.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { ALICE, BOB, grant, putInService, test } from "../../tools/kit.js";
 
@@ -63,11 +62,6 @@ await describeWithServer("redis-7", "a client's keyPrefix", (server) => {
     const service = locker({ backends: [redis(client(redisServer, { keyPrefix: "shop_" }))] });
     service.on("warning", () => undefined);
     await service.admin.bootstrap();
-    await createJobs(service).runOnce(
-      "report",
-      { scheduledAt: new Date(Math.floor(Date.now() / 60_000) * 60_000), ifUnknown: "run" },
-      () => undefined,
-    );
     await service.acquire("invoice");
 
     for (const parameter of ["keyPrefix=shop_", "prefix=shop_ql"]) {
@@ -77,7 +71,7 @@ await describeWithServer("redis-7", "a client's keyPrefix", (server) => {
     }
     const keys = (await redisServer.cli("KEYS", "*")) as readonly string[];
     expect(keys).toEqual(
-      expect.arrayContaining(["shop_ql:meta", "shop_ql:{:invoice}:l", "shop_ql:{:}:jobs"]),
+      expect.arrayContaining(["shop_ql:meta", "shop_ql:{:invoice}:l", "shop_ql:{:invoice}:f"]),
     );
     expect(keys.filter((key) => !key.startsWith("shop_ql:"))).toEqual([]);
   });

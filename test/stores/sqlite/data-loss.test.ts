@@ -313,7 +313,7 @@ test("counters are deleted after their retention, but never live locks or the me
   );
 });
 
-test("a purge keeps a job record whose retention has just been lifted", async ({
+test("a purge keeps a counter whose retention has just been prolonged", async ({
   path,
   database,
   ready,
@@ -323,20 +323,20 @@ test("a purge keeps a job record whose retention has just been lifted", async ({
   await ready(path);
   const other = database(path);
   other.exec(
-    "INSERT INTO quorum_lock (key, owner, counter, retain_until_wall_ms) VALUES (x'ff61', 'lifted', 0, 1), (x'ff62', 'old', 0, 1)",
+    "INSERT INTO quorum_lock (key, counter, written_wall_ms, retain_until_wall_ms) VALUES (x'6c', 7, 1, 1), (x'6d', 8, 1, 1)",
   );
-  const jobs = () => other.prepare("SELECT owner FROM quorum_lock WHERE key > x'ff'").all();
-  const lift = "UPDATE quorum_lock SET retain_until_wall_ms = NULL WHERE owner = 'lifted'";
+  const counters = () => other.prepare("SELECT counter FROM quorum_lock WHERE key > x''").all();
+  const prolong = `UPDATE quorum_lock SET retain_until_wall_ms = ${Date.now() + 600_000} WHERE counter = 7`;
   // The first sweep is due a second after the store is opened.
   const now = vi.spyOn(performance, "now").mockReturnValue(-1_000);
-  const backend = sqlite(hooked(path, (sql) => sql.startsWith("BEGIN") && other.exec(lift)));
+  const backend = sqlite(hooked(path, (sql) => sql.startsWith("BEGIN") && other.exec(prolong)));
   const store = backend.open(DEPLOYMENT);
   after(() => store.close());
   now.mockRestore();
 
   await readKey(store, "k", { mayLockForMs: undefined });
-  await eventually("it has purged", async () => jobs().length < 2);
-  expect(jobs()).toEqual([{ owner: "lifted" }]);
+  await eventually("it has purged", async () => counters().length < 2);
+  expect(counters()).toEqual([{ counter: 7 }]);
 });
 
 test("a quarantine under a clock that was ahead begins again when the clock is corrected", async ({

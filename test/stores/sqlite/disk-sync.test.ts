@@ -9,8 +9,9 @@ import type { BackendSession } from "../../../src/core/store/backend.js";
 import { ALICE, eventually, expectFault, grant, putInService } from "../../tools/kit.js";
 import { test } from "./kit.js";
 
-async function writeJob({ jobTexts }: BackendSession, job: string): Promise<unknown> {
-  return jobTexts.swap(job, "{}", await jobTexts.read(job, { mayLockForMs: undefined }), undefined);
+/** A counter that is ahead of the clock has to be synced. */
+function raiseAhead(session: BackendSession, key: string): Promise<unknown> {
+  return session.raiseCounter(key, BigInt(Date.now() + 86_400_000) * 1000n);
 }
 
 /** A real disk that records its syncs. */
@@ -20,7 +21,7 @@ function recordingDisk(): { readonly synced: string[]; readonly sync: (path: str
   return { synced, sync: (path) => sync(path).then(() => void synced.push(path)) };
 }
 
-test("job records, the metadata record and counters that are ahead of the clock are synced, and ordinary locks are not", async ({
+test("the metadata record and counters that are ahead of the clock are synced, and ordinary locks are not", async ({
   path,
   onHost,
 }) => {
@@ -33,12 +34,10 @@ test("job records, the metadata record and counters that are ahead of the clock 
     return [...synced];
   };
   const log = [`${path}-wal`];
-  const tomorrow = BigInt(Date.now() + 86_400_000) * 1000n;
 
   expect(await syncsOf(() => grant(session, "k"))).toEqual([]);
   expect(await syncsOf(() => session.release("k", ALICE))).toEqual([]);
-  expect(await syncsOf(() => writeJob(session, "invoices"))).toEqual(log);
-  expect(await syncsOf(() => session.raiseCounter("k", tomorrow))).toEqual(log);
+  expect(await syncsOf(() => raiseAhead(session, "k"))).toEqual(log);
   expect(await syncsOf(() => grant(session, "k"))).toEqual(log);
   expect(await syncsOf(() => session.release("k", ALICE))).toEqual([]);
   expect(await syncsOf(() => session.quarantine())).toEqual(log);
@@ -52,7 +51,7 @@ test("without a write-ahead log, the deletion of the rollback journal is synced"
   database(path).exec("CREATE TABLE customers (id)");
   const { synced, sync } = recordingDisk();
 
-  await writeJob(onHost(path, { sync }), "invoices");
+  await onHost(path, { sync }).status();
 
   expect(synced).toEqual([dirname(path)]);
 });
@@ -74,7 +73,7 @@ test('with synchronous: "full", that deletion is synced for locks too', async ({
   expect(opened.at(-1)?.prepare("PRAGMA synchronous").all()).toEqual([{ synchronous: EXTRA }]);
 });
 
-test("a slow disk delays job records but no lock, and writes that miss a sync share the next one", async ({
+test("a slow disk delays a raised counter but no lock, and writes that miss a sync share the next one", async ({
   path,
   ready,
   onHost,
@@ -83,7 +82,7 @@ test("a slow disk delays job records but no lock, and writes that miss a sync sh
   const finishSync: (() => void)[] = [];
   const session = onHost(path, { sync: () => new Promise((resolve) => void finishSync.push(resolve)) });
   const written: string[] = [];
-  const write = (job: string): Promise<unknown> => writeJob(session, job).then(() => written.push(job));
+  const write = (key: string): Promise<unknown> => raiseAhead(session, key).then(() => written.push(key));
 
   const first = write("first");
   await eventually("a sync has started", async () => finishSync.length > 0);
@@ -104,8 +103,10 @@ test("a slow disk delays job records but no lock, and writes that miss a sync sh
 
 test("a write whose sync fails has an unknown effect, and the next write tries again", async ({
   path,
+  ready,
   onHost,
 }) => {
+  await ready(path);
   const errors = [new Error("EIO: i/o error, fsync")];
   const session = onHost(path, {
     async sync() {
@@ -114,13 +115,14 @@ test("a write whose sync fails has an unknown effect, and the next write tries a
     },
   });
 
-  await expectFault(writeJob(session, "invoices"), "BACKEND_DISCONNECTED", /synced to disk.*EIO/);
-  expect(await writeJob(session, "invoices")).not.toBe("conflict");
+  await expectFault(raiseAhead(session, "k"), "BACKEND_DISCONNECTED", /synced to disk.*EIO/);
+  await raiseAhead(session, "k");
 });
 
-test("a write whose sync hangs times out after a minute", async ({ path, onHost }) => {
+test("a write whose sync hangs times out after a minute", async ({ path, ready, onHost }) => {
+  await ready(path);
   fakeRealTime({ toFake: ["setTimeout", "clearTimeout"] });
   const session = onHost(path, { sync: () => new Promise(() => void vi.advanceTimersByTime(60_000)) });
 
-  await expectFault(writeJob(session, "invoices"), "BACKEND_TIMEOUT", /within 1m/);
+  await expectFault(raiseAhead(session, "k"), "BACKEND_TIMEOUT", /within 1m/);
 });

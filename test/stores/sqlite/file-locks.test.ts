@@ -17,7 +17,6 @@ const CLI = fileURLToPath(new URL("../../../dist/bin/main.js", import.meta.url))
 const REFUSED = { code: "BACKEND_UNSUPPORTED", message: expect.stringContaining("write-ahead log") };
 
 test.for([
-  { way: "the renewal worker", outcome: /^ran$/ },
   { way: "a URL", outcome: /already has it open/ },
   { way: "a URL, after a bundler has renamed its addon", outcome: /already has it open/ },
   { way: "a URL that is opened first", outcome: /has the table orders/ },

@@ -5,10 +5,7 @@ import { randomUUID } from "node:crypto";
 import { copyFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { sqlite } from "../../../dist/backends/sqlite.js";
 import { openLocker } from "../../../dist/config/index.js";
-import { reopen } from "../../../dist/config/reopen.js";
-import { createLocker } from "../../../dist/index.js";
 
 const [, , path, way] = process.argv;
 if (way.includes("renamed")) {
@@ -29,9 +26,7 @@ const firstOutcome = way === "a locker that is closed first" ? await lock() : un
 database.exec("CREATE TABLE orders (id); INSERT INTO orders VALUES (1)");
 
 async function lock() {
-  const asWorker = async () =>
-    createLocker({ backends: (await reopen([sqlite(database).asData()])).backends });
-  const locker = early ?? (await (way === "the renewal worker" ? asWorker() : byUrl()));
+  const locker = early ?? (await byUrl());
   locker.on("warning", () => undefined);
   return locker.withLock("k", { waitMs: 0 }, () => "ran").finally(() => locker.close());
 }

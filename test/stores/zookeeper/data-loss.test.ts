@@ -2,7 +2,8 @@
 import { expect, onTestFinished, vi } from "vitest";
 import { ZooKeeperStore } from "../../../src/backends/zookeeper/store.js";
 import { Calls } from "../../../src/backends/zookeeper/calls.js";
-import { jobFileName, jobFileOf, JobRotation } from "../../../src/backends/shared/job-files.js";
+import { EMPTY_RECORD } from "../../../src/core/protocol/lock-record.js";
+import { formatRecord } from "../../../src/core/store/record-text.js";
 import { acquire, ALICE, BOB, DEPLOYMENT, expectFault, grant, putInService } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { backendOn, childrenOf, recordsOf, removeAll, test, textOf, type UsersClient } from "./kit.js";
@@ -146,22 +147,24 @@ await describeWithServer("zookeeper", "what is stored in ZooKeeper", () => {
     after,
   }) => {
     const client = await witness(place);
-    const jobs = `/${place.prefix}/jobs`;
-    const [gone, going] = [jobFileName("gone"), jobFileName("going")];
-    for (const path of [`/${place.prefix}`, jobs, `${jobs}/foreign`, `${jobs}/${going}`])
-      await create(client, path, jobFileOf("expired", 1));
+    const folder = `/${place.prefix}/keys/00`;
+    for (const path of [`/${place.prefix}`, `/${place.prefix}/keys`, folder]) await create(client, path);
+    await create(client, `${folder}/foreign`, "foreign data");
+    await create(client, `${folder}/going`, formatRecord("going", { ...EMPTY_RECORD, retainUntil: 1 }));
 
     after(() => vi.restoreAllMocks());
-    vi.spyOn(JobRotation.prototype, "next").mockResolvedValue([gone, going, "foreign"]);
+    // The purge starts at the first folder.
+    vi.spyOn(Math, "random").mockReturnValue(0);
+    vi.spyOn(Calls.prototype, "children").mockResolvedValueOnce(["gone", "going", "foreign"]);
     const multi = vi.spyOn(Calls.prototype, "multi").mockImplementationOnce(async () => {
-      await removeAll(client, `${jobs}/${going}`);
+      await removeAll(client, `${folder}/going`);
       return { failedAt: 0 };
     });
     const store = backendOn(place).open(DEPLOYMENT);
     after(() => store.close());
     await store.purge?.({ atLeastMs: 1, atMostMs: 1 });
     expect(multi).toHaveBeenCalledOnce();
-    expect(await childrenOf(client, jobs)).toEqual(["foreign"]);
+    expect(await childrenOf(client, folder)).toEqual(["foreign"]);
   });
 });
 

@@ -1,9 +1,5 @@
-/**
- * An idle locker closes its spare connections to every kind of server, and a host that doesn't poll closes
- * them all. The stores run at once, because each waits for minutes.
- */
+/** An idle locker closes its spare connections to every kind of server. */
 import { connect, createServer, type AddressInfo, type Socket } from "node:net";
-import { createJobs } from "../../../../src/jobs/index.js";
 import { expect } from "vitest";
 import { test } from "../../../tools/kit.js";
 import { describeWithServer } from "../../../tools/servers/needs.js";
@@ -17,9 +13,9 @@ const stores = (await allStores()).filter(
 /** Redis has one for wake-ups. MongoDB has two for a read, and its driver has two that monitor the server. */
 const MAX_IDLE: Readonly<Record<string, number>> = { redis: 2, mongodb: 4 };
 
-await describeWithServer("redis-7", "a host that doesn't poll", () => {
+await describeWithServer("redis-7", "an idle host", () => {
   test.concurrent.for(stores)(
-    "disconnects from $kind, and comes back for the run",
+    "closes its spare connections to $kind, and still locks",
     async (store, { after, locker }) => {
       const server = await start(store);
       after(() => server.stop());
@@ -56,18 +52,6 @@ await describeWithServer("redis-7", "a host that doesn't poll", () => {
         async () => open.size <= (MAX_IDLE[store.kind] ?? 1),
       );
       await host.withLock("after the pause", { waitMs: 0 }, () => undefined);
-
-      const due = new Date(Date.now() + 80_000);
-      let runs = 0;
-      await createJobs(host, { pollIntervalMs: 0 }).schedule(
-        "report",
-        { cron: `${due.getUTCSeconds()} ${due.getUTCMinutes()} * * * *` },
-        () => runs++,
-      );
-      await waitUntil({ what: "it disconnects", timeoutMs: 40_000 }, async () => open.size === 0);
-      await waitUntil({ what: "the job runs", timeoutMs: 110_000 }, async () => runs > 0);
-      await host.close({ drainMs: 5_000 });
-      expect(runs).toBe(1);
     },
   );
 });

@@ -3,11 +3,9 @@
  */
 import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
-import { expect, onTestFinished } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import { openLocker } from "../../../../src/config/index.js";
 import type { Locker } from "../../../../src/index.js";
-import { createJobs } from "../../../../src/jobs/index.js";
-import { test } from "../../../cli/running-cli.js";
 import { root } from "../../../docs/package/installed.js";
 import { describeWithServer } from "../../../tools/servers/needs.js";
 import { startMemcached } from "../../../tools/servers/start-memcached.js";
@@ -16,14 +14,14 @@ const NAME = "memcached-1.6.38";
 const AT_ONCE = 200;
 const MEMORY_MIB = 32;
 
-async function start(args: readonly string[]): Promise<{ readonly url: string; readonly locker: Locker }> {
+async function start(args: readonly string[]): Promise<Locker> {
   const server = await startMemcached(NAME, { args });
   onTestFinished(() => server.stop());
   const locker = await openLocker({ file: false, env: {}, backends: [server.url] });
   onTestFinished(async () => void (await locker.close()));
   locker.on("warning", () => undefined);
   await locker.admin.bootstrap();
-  return { url: server.url, locker };
+  return locker;
 }
 
 async function storageLevel(locker: Locker): Promise<string | undefined> {
@@ -39,7 +37,7 @@ await describeWithServer(NAME, "memcached with the documented settings", () => {
     const [, args = ""] = /^memcached (-.*)$/m.exec(page) ?? [];
     const checklist = readFileSync(`${root}docs/operating/production.md`, "utf8");
     const promised = (MEMORY_MIB * 2 ** 20) / Number(/^\| memcached +\| (\d+)/m.exec(checklist)?.[1]);
-    const { locker } = await start([...args.split(" "), "-m", String(MEMORY_MIB)]);
+    const locker = await start([...args.split(" "), "-m", String(MEMORY_MIB)]);
 
     let keys = 0;
     const levels = new Set<string | undefined>();
@@ -58,24 +56,4 @@ await describeWithServer(NAME, "memcached with the documented settings", () => {
     expect(keys / promised, `${keys} keys fit`).toBeGreaterThan(0.9);
     expect(keys / promised, `${keys} keys fit`).toBeLessThan(1);
   }, 600_000);
-
-  test("the checklist's alert for jobs only fires for a job that has failed", async ({ cli }) => {
-    const checklist = readFileSync(`${root}docs/operating/production.md`, "utf8");
-    const [, command = "", name = ""] = /`quorum-lock (jobs ([\w-]+))`[^\n]*for each/.exec(checklist) ?? [];
-    const { url, locker } = await start([]);
-    const alert = (): Promise<number> =>
-      cli(command.split(" "), { env: { QUORUM_LOCK_BACKENDS: url } }).exited;
-
-    let failure: Error | undefined;
-    const job = await createJobs(locker).schedule(
-      name,
-      { cron: "0 0 29 2 *" },
-      () => failure && Promise.reject(failure),
-    );
-    await job.trigger();
-    expect(await alert()).toBe(0);
-    failure = new Error("the bank is down");
-    await expect(job.trigger()).rejects.toThrow(failure);
-    expect(await alert()).toBe(1);
-  });
 });

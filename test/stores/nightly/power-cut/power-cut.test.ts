@@ -36,8 +36,6 @@ type CutAfter = <T>(
 ) => Promise<{ readonly written: T; readonly restarted: BackendSession }>;
 
 const KEY = "report";
-const JOB = "invoices";
-const RECORD = '{"run":1}';
 
 const test = kitTest
   .extend<{ cutAfter: CutAfter }>({
@@ -59,20 +57,20 @@ await describeWithServer("postgres", "a power cut under PostgreSQL", () => {
   // The adapter must override the first setting. With the second, the server doesn't sync by chance.
   const lazy = ["--synchronous_commit=off", "--wal_writer_delay=10s"];
   itKeepsLocks(onPostgres(lazy));
-  itKeepsJobRecords(onPostgres(lazy));
+  itKeepsMetadata(onPostgres(lazy));
   itLosesLocks("with fsync off", onPostgres(["--fsync=off"]));
 });
 
 await describeWithServer("redis-7", "a power cut under durable Redis", () => {
   itKeepsLocks(onRedis("always"));
-  itKeepsJobRecords(onRedis("always"));
+  itKeepsMetadata(onRedis("always"));
   itLosesLocks("with appendfsync no", onRedis("no"));
 });
 
 // The boot id stays the same here. A real reboot also frees the locks, since their holders are gone.
 describe("a power cut under SQLite", () => {
   describe('with synchronous: "full"', () => itKeepsLocks(onSqlite({ synchronous: "full" })));
-  itKeepsJobRecords(onSqlite({}));
+  itKeepsMetadata(onSqlite({}));
   itLosesLocks("by default", onSqlite({}));
 
   test("keeps a counter that is ahead of the clock", async ({ cutAfter }) => {
@@ -98,14 +96,11 @@ function itKeepsLocks(setup: Setup): void {
   });
 }
 
-function itKeepsJobRecords(setup: Setup): void {
-  test("keeps a job's record", async ({ cutAfter }) => {
-    const intent = { mayLockForMs: undefined };
-    const { restarted } = await cutAfter(setup, async ({ jobTexts }) =>
-      jobTexts.swap(JOB, RECORD, await jobTexts.read(JOB, intent), undefined),
-    );
+function itKeepsMetadata(setup: Setup): void {
+  test("keeps a change of the metadata record", async ({ cutAfter }) => {
+    const { restarted } = await cutAfter(setup, (session) => session.updateMembership({ ballot: 7n }));
 
-    expect((await restarted.jobTexts.read(JOB, intent)).job?.value).toBe(RECORD);
+    expect((await restarted.status()).ballot).toBe(7n);
   });
 }
 

@@ -28,7 +28,7 @@ await describeWithAllServers(QUORUM, "twelve hosts on one key of a mixed quorum"
       for (const server of servers) after(() => server.stop());
       const hosts = [];
       while (hosts.length < HOSTS) {
-        const host = await openLocker({ backends: servers.map(({ url }) => url), maxBlockMs: 0 });
+        const host = await openLocker({ backends: servers.map(({ url }) => url) });
         after(() => host.close());
         host.on("warning", () => undefined);
         if (hosts.length === 0) await host.admin.bootstrap();

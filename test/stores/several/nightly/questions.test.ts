@@ -46,7 +46,7 @@ await describeWithAllServers([...MIXED, "postgres"], "2,000 questions at once", 
       const servers = await Promise.all(row.names.map((name) => startServer(name)));
       for (const server of servers) after(() => server.stop());
       const backends = servers.map(({ url }) => url);
-      const locker = await openLocker({ backends, label: "page", maxBlockMs: 0 });
+      const locker = await openLocker({ backends, label: "page" });
       after(() => locker.close());
       locker.on("warning", () => undefined);
       await locker.admin.bootstrap();
