@@ -37,8 +37,6 @@ export interface ClientTask {
   readonly idleMs: number;
   /** The longest wait for a lock. */
   readonly waitMs: number;
-  /** The period of a job that all clients know; undefined for none. */
-  readonly everyMs: number | undefined;
   readonly resources: { readonly postgresUrl: string; readonly redisPort: number };
   readonly plant: Plant | undefined;
 }

@@ -12,7 +12,6 @@ import type * as RedisGuard from "../../src/guard/redis.js";
 import type * as QuorumLock from "../../src/index.js";
 import type { Lease, Locker, LockerOptions } from "../../src/index.js";
 import { seededRandom } from "../../src/testing/random.js";
-import { createJobs } from "../../src/jobs/index.js";
 import type { ClientOrders, ClientTask } from "./client-task.js";
 import type { Line } from "./history.js";
 import { kindOf } from "./kinds.js";
@@ -27,6 +26,8 @@ const MAX_LOOK_MS = 0.5;
 const MAX_LOOKS = 20;
 
 const task = JSON.parse(process.argv[2] ?? "{}") as ClientTask;
+/** The membership changes in this phase, and every attempt must get its lock. */
+const isMoving = task.named !== undefined;
 const trueWall = Date.now;
 let wallOffsetMs = 0;
 Date.now = () => trueWall() + wallOffsetMs;
@@ -144,7 +145,7 @@ setInterval(() => {
 orders.write("ready\n");
 await Promise.all([
   ...Array.from({ length: WORKERS }, (_, worker) => work(worker)),
-  task.everyMs === undefined ? useRecipes() : runPeriodically(task.everyMs),
+  ...(isMoving ? [] : [useRecipes()]),
 ]);
 await Promise.race([locker.close(), sleep(2_000)]);
 for (const each of connected) each.close();
@@ -189,25 +190,10 @@ async function useRecipes(): Promise<void> {
   }
 }
 
-/** Tries far more often than the period, as many hosts with one crontab do. */
-async function runPeriodically(everyMs: number): Promise<void> {
-  while (!stopping) {
-    const run = createJobs(locker).runOnce("periodic", { everyMs, waitMs: 0 }, () =>
-      record({ kind: "run", atMs: nowMs() }),
-    );
-    await awaited(
-      run.catch((error: unknown) =>
-        record({ kind: "refused", atMs: nowMs(), lease: "periodic", code: codeOf(error) }),
-      ),
-    );
-    await sleep(between(0, everyMs / 10));
-  }
-}
-
 /** Where the wait for a lock is judged, equally many want each key. */
 function keyOf(worker: number): string {
-  const { keys, index, everyMs } = task;
-  const at = everyMs === undefined ? Math.floor(random() * keys.length) : (index + worker) % keys.length;
+  const { keys, index } = task;
+  const at = isMoving ? (index + worker) % keys.length : Math.floor(random() * keys.length);
   return keys[at] ?? "";
 }
 

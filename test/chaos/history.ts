@@ -34,8 +34,6 @@ export type Line =
       readonly outcome: "accepted" | "stale" | "failed";
       readonly why?: string;
     }
-  /** A job started: either the periodic job, or the run scheduled for this time. */
-  | { readonly kind: "run"; readonly atMs: number; readonly scheduled?: number }
   /** Something was read under a read lock, until `atMs`. */
   | { readonly kind: "read"; readonly key: string; readonly fromMs: number; readonly atMs: number }
   /** The process did not turn its event loop. */
@@ -92,8 +90,6 @@ interface Judged {
   readonly exclusion: boolean;
   /** Every attempt gets its lock. */
   readonly grants?: boolean;
-  /** The period of the job that all clients know. */
-  readonly everyMs?: number;
 }
 
 /** One phase. */
@@ -108,12 +104,6 @@ export interface History {
   readonly ends: ReadonlyMap<string, number>;
   /** Attempts that ended without a lease, by code. */
   readonly refusals: ReadonlyMap<string, number>;
-  /** When jobs started, in order. `scheduled` is undefined for the periodic job. */
-  readonly runs: readonly {
-    readonly client: string;
-    readonly atMs: number;
-    readonly scheduled?: number | undefined;
-  }[];
   readonly reads: readonly ReadRecord[];
 }
 
@@ -137,7 +127,6 @@ export function readHistory(files: readonly ClientFile[], rest: Pick<History, "j
   const writes: WriteRecord[] = [];
   const stalls = new Map<string, { fromMs: number; toMs: number }[]>();
   const refusals = new Map<string, number>();
-  const runs: History["runs"][number][] = [];
   const reads: ReadRecord[] = [];
   for (const file of files) {
     const lines = linesOf(file.path);
@@ -150,7 +139,6 @@ export function readHistory(files: readonly ClientFile[], rest: Pick<History, "j
     );
     for (const line of lines) {
       const { client } = file;
-      if (line.kind === "run") runs.push({ client, atMs: line.atMs, scheduled: line.scheduled });
       if (line.kind === "read")
         reads.push({ client, key: line.key, fromMs: line.fromMs, untilMs: line.atMs });
       if (line.kind === "refused") refusals.set(line.code, (refusals.get(line.code) ?? 0) + 1);
@@ -172,9 +160,8 @@ export function readHistory(files: readonly ClientFile[], rest: Pick<History, "j
     }
   }
   leases.sort((a, b) => a.acquiredMs - b.acquiredMs);
-  runs.sort((a, b) => a.atMs - b.atMs);
   const ends = new Map(files.map(({ client, endedMs }) => [client, endedMs]));
-  return { ...rest, leases, writes, stalls, ends, refusals, runs, reads };
+  return { ...rest, leases, writes, stalls, ends, refusals, reads };
 }
 
 function linesOf(path: string): readonly Line[] {

@@ -4,16 +4,12 @@ import { describeWithServer } from "../tools/servers/needs.js";
 import { chaos, TIMEOUT_MS } from "./run-chaos.js";
 
 await describeWithServer("postgres", "chaos while the membership changes", () => {
-  test(
-    "each job gets its lock, and a periodic one runs once in its period",
-    { timeout: TIMEOUT_MS },
-    async () => {
-      const { code, said, verdict } = await chaos("--moves", "1", "--clients", "8");
-      expect(verdict.violations, said).toEqual([]);
-      expect(code).toBe(0);
-      expect(verdict.faults["servers changed"]).toBe(3);
-      expect(verdict.faults["server killed, back empty"]).toBeGreaterThan(0);
-      expect(verdict.handovers).toBeGreaterThan(100);
-    },
-  );
+  test("every attempt gets its lock", { timeout: TIMEOUT_MS }, async () => {
+    const { code, said, verdict } = await chaos("--moves", "1", "--clients", "8");
+    expect(verdict.violations, said).toEqual([]);
+    expect(code).toBe(0);
+    expect(verdict.faults["servers changed"]).toBe(3);
+    expect(verdict.faults["server killed, back empty"]).toBeGreaterThan(0);
+    expect(verdict.handovers).toBeGreaterThan(100);
+  });
 });

@@ -16,15 +16,13 @@ interface Held {
   readonly untilMs: number;
   /** It writes when it has the lock, and then, if that is given. */
   readonly writesAgainMs?: number;
-  /** It starts the run that is scheduled for this time. */
-  readonly scheduled: number;
 }
 
-const first: Held = { token: 10n, fromMs: 100, untilMs: 900, scheduled: 0 };
-const second: Held = { token: 20n, fromMs: 1_000, untilMs: 1_500, scheduled: 1_000 };
+const first: Held = { token: 10n, fromMs: 100, untilMs: 900 };
+const second: Held = { token: 20n, fromMs: 1_000, untilMs: 1_500 };
 
 /** Our checker for each kind of object that Porcupine names. */
-const CHECKER_OF: Readonly<Record<string, string>> = { lock: "lock", redis: "resource", run: "runs" };
+const CHECKER_OF: Readonly<Record<string, string>> = { lock: "lock", redis: "resource" };
 
 const porcupine = await bringPorcupine();
 if ("missing" in porcupine) addToSummary("skipped", porcupine.missing);
@@ -33,7 +31,6 @@ describe.skipIf("missing" in porcupine)("Porcupine and our own checkers", () => 
   test.each<{ name: string; held: readonly Held[]; exclusion?: boolean; see: readonly string[] }>([
     { name: "nothing where nothing is", held: [first, second], see: [] },
     { name: "two holders", held: [first, { ...second, fromMs: 800 }], see: ["lock"] },
-    { name: "a repeated run", held: [first, { ...second, scheduled: 0 }], see: ["runs"] },
     {
       name: "nothing in two holders where clocks jumped",
       held: [first, { ...second, fromMs: 800 }],
@@ -86,14 +83,13 @@ function writesMs({ fromMs, writesAgainMs }: Held): readonly number[] {
 }
 
 function linesOf(held: Held, client: string): readonly Line[] {
-  const { token, fromMs, untilMs, scheduled } = held;
+  const { token, fromMs, untilMs } = held;
   const lease = `${client}/1`;
   const write = { kind: "write", lease, resource: "redis", outcome: "accepted" } as const;
   return [
     { kind: "attempt", atMs: fromMs - 5, lease, key: "key" },
     { kind: "acquired", atMs: fromMs, lease, token: `${token}`, validUntilMs: untilMs + 500 },
     ...writesMs(held).map((atMs) => ({ ...write, atMs, answeredMs: atMs + 1 })),
-    { kind: "run", atMs: fromMs, scheduled },
     { kind: "releasing", atMs: untilMs, lease },
   ];
 }

@@ -1,9 +1,5 @@
-/**
- * What a client does beside single locks: several keys, a semaphore, readers and writers, a leader, scheduled
- * runs.
- */
+/** What a client does beside single locks: several keys, a semaphore, readers and writers, a leader. */
 import type { Locker } from "../../src/index.js";
-import { createJobs } from "../../src/jobs/index.js";
 import type { Line } from "./history.js";
 
 /** What the client process gives a recipe to work with. */
@@ -21,7 +17,7 @@ export interface Tools {
   work(): Promise<void>;
 }
 
-export const RECIPES = ["several keys", "semaphore", "read", "write", "leader", "scheduled run"] as const;
+export const RECIPES = ["several keys", "semaphore", "read", "write", "leader"] as const;
 export type Recipe = (typeof RECIPES)[number];
 
 interface Held {
@@ -32,7 +28,6 @@ interface Held {
 }
 
 const PERMITS = 2;
-const SCHEDULED_EVERY_MS = 1_000;
 
 /** Each call uses a recipe once. */
 export function recipesOf(tools: Tools): Readonly<Record<Recipe, () => Promise<unknown>>> {
@@ -96,13 +91,6 @@ export function recipesOf(tools: Tools): Readonly<Record<Recipe, () => Promise<u
       const of = { recipe: "leader", attemptMs: nowMs() } as const;
       const signal = AbortSignal.timeout(waitMs);
       return tools.locker().runAsLeader(named("leader"), { signal }, (lease) => workUnder(lease, of));
-    },
-    "scheduled run": () => {
-      const scheduled = Date.now() - (Date.now() % SCHEDULED_EVERY_MS);
-      const options = { scheduledAt: new Date(scheduled), ifUnknown: "skip", waitMs: 0 } as const;
-      return createJobs(tools.locker()).runOnce(named("scheduled"), options, () =>
-        record({ kind: "run", atMs: nowMs(), scheduled }),
-      );
     },
   };
 }

@@ -65,13 +65,12 @@ const USUAL = { ttlMs: { min: 400, max: MAX_VALIDITY_MS }, holdMs: 35 };
 const LONG = { ttlMs: { min: MAX_VALIDITY_MS, max: MAX_VALIDITY_MS }, holdMs: 1_500 };
 const IDLE_MS = 30;
 const WAIT_MS = 5_000;
-/** For phases that change the membership. A period is longer than a rollout plus a change. */
-export const MOVING = {
+/** For phases that change the membership. */
+const MOVING = {
   ttlMs: { min: 1_500, max: 3_000 },
   holdMs: 100,
   idleMs: 300,
   waitMs: 15_000,
-  everyMs: 60_000,
 };
 
 export async function startStage(plan: StagePlan): Promise<Stage> {
@@ -235,7 +234,6 @@ function taskOf(
     ...(plan.plant === "restart-guard-off" ? LONG : USUAL),
     idleMs: IDLE_MS,
     waitMs: WAIT_MS,
-    everyMs: undefined,
     named: plan.named,
     ...(plan.named === undefined ? {} : MOVING),
     resources: { postgresUrl: resources.postgresUrl, redisPort: resources.redisPort },

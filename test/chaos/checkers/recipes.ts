@@ -13,18 +13,3 @@ export function checkReaders({ judged, leases, reads }: History): readonly Viola
     return [{ checker: "readers", what: `${read}, while lease ${writer.lease} wrote` }];
   });
 }
-
-/** Each scheduled time of a job starts at most once. */
-export function checkScheduledRuns({ judged, runs }: History): readonly Violation[] {
-  if (!judged.exclusion) return [];
-  const first = new Map<number, string>();
-  return runs.flatMap(({ client, scheduled }) => {
-    if (scheduled === undefined) return [];
-    const before = first.get(scheduled);
-    first.set(scheduled, before ?? client);
-    if (before === undefined) return [];
-    return [
-      { checker: "runs", what: `the run scheduled for ${scheduled} started on ${before} and on ${client}` },
-    ];
-  });
-}

@@ -5,7 +5,6 @@
 import type { Kit } from "../../tools/kit.js";
 import { waitUntil } from "../../tools/servers/wait-until.js";
 import { checkLock } from "../checkers/linearizability.js";
-import { checkScheduledRuns } from "../checkers/recipes.js";
 import type { History } from "../history.js";
 import { HOSTS, longestGapMs, startWorkload, UNRENEWED, WAITING } from "../patroni/workload.js";
 import { startCluster } from "./cluster.js";
@@ -69,7 +68,7 @@ async function play({ server, faults, folder }: Plan, after: Kit["after"]): Prom
   const { history, grantsMs, quarantines } = await workload.finish();
   return {
     version: cluster.version,
-    violations: [...checkLock(history, true), ...checkScheduledRuns(history)],
+    violations: checkLock(history, true),
     lost: lossesOf(history, periods),
     quarantines,
     pauses: periods.map((period) => ({

@@ -7,7 +7,6 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { openLocker } from "../../../src/config/index.js";
 import { QuorumLockError, type AcquireOptions, type Lease } from "../../../src/index.js";
-import { createJobs } from "../../../src/jobs/index.js";
 import type { ClientFile, Line } from "../history.js";
 
 export interface Host {
@@ -24,11 +23,6 @@ export interface Host {
 export const FREE_KEY_PREFIX = "free-";
 /** The hosts take this key in turns. */
 export const BUSY_KEY = "busy";
-/**
- * A run is due at every multiple of this. Each job has one run a minute, so a run may start up to a minute
- * late.
- */
-export const RUN_EVERY_MS = 3_000;
 export const STEP_MS = 200;
 
 export async function startHost(name: string, url: string, folder: string): Promise<Host> {
@@ -78,11 +72,6 @@ export async function startHost(name: string, url: string, folder: string): Prom
     await lease.release();
   }
 
-  for (let second = 0; second < 60; second += RUN_EVERY_MS / 1_000) {
-    await createJobs(locker).schedule(`job-${second}`, { cron: `${second} * * * * *` }, ({ scheduledAt }) =>
-      record({ kind: "run", atMs: performance.now(), scheduled: scheduledAt.getTime() }),
-    );
-  }
   repeat(() => hold(`${FREE_KEY_PREFIX}${name}-${attempts}`, 0));
   repeat(() => hold(BUSY_KEY, STEP_MS));
 

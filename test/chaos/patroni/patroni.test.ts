@@ -13,7 +13,6 @@ import {
 } from "../../tools/servers/patroni-cluster.js";
 import { addToSummary } from "../../tools/summary.js";
 import { checkLock } from "../checkers/linearizability.js";
-import { checkScheduledRuns } from "../checkers/recipes.js";
 import type { Violation } from "../history.js";
 import { bringPorcupine } from "../porcupine.js";
 import { startSqlWriter } from "./sql-writer.js";
@@ -74,7 +73,7 @@ const test = kitTest.extend<{ play: (setup: Setup, scenario: Scenario) => Promis
         ...outcome,
         outageMs,
         pausesMs,
-        violations: [...independent, ...checkLock(history, true), ...checkScheduledRuns(history)],
+        violations: [...independent, ...checkLock(history, true)],
       };
     }),
 });
@@ -157,12 +156,11 @@ async function switchOver(cluster: PatroniCluster): Promise<void> {
   await cluster.untilPrimary(standby);
 }
 
-/** As when both hosts are patched in turn. Fails if a run is skipped. */
+/** As when both hosts are patched in turn. */
 async function switchOverAndBack(cluster: PatroniCluster, workload: Workload): Promise<void> {
   for (let times = 0; times < 2; times++) {
     await switchOver(cluster);
     await workload.untilWorking();
-    await workload.untilCaughtUp();
   }
 }
 

@@ -1,11 +1,11 @@
-/** Three hosts that lock keys and run jobs on one backend. The tests in ../clusters use them too. */
+/** Three hosts that lock keys on one backend. The tests in ../clusters use them too. */
 import type { AcquireOptions } from "../../../src/index.js";
 import { DEFAULTS } from "../../../src/core/options/limits.js";
 import type { Kit } from "../../tools/kit.js";
 import { waitUntil } from "../../tools/servers/wait-until.js";
 import { readHistory, type History } from "../history.js";
 import { writePhase } from "../porcupine.js";
-import { BUSY_KEY, FREE_KEY_PREFIX, RUN_EVERY_MS, startHost, STEP_MS, type Host } from "./host.js";
+import { BUSY_KEY, FREE_KEY_PREFIX, startHost, STEP_MS, type Host } from "./host.js";
 
 export interface WorkloadOptions {
   /** The backend's URL, for the host with this index. */
@@ -19,10 +19,8 @@ export interface Workload {
   contendFor(key: string, options: AcquireOptions): void;
   /** Waits until the key has been granted this many times in all. */
   untilGranted(key: string, times: number): Promise<void>;
-  /** Waits until every host has taken another lock, and a run that isn't due yet has started. */
+  /** Waits until every host has taken another lock. */
   untilWorking(): Promise<void>;
-  /** Waits until every run has started that was due between the start of the workload and now. */
-  untilCaughtUp(): Promise<void>;
   /** Waits until each long-held lease has been renewed again, or is lost. */
   untilRenewed(): Promise<void>;
   /** Waits until the key that the hosts take in turns has been granted again. */
@@ -47,7 +45,7 @@ export const UNRENEWED = { ttlMs: DEFAULTS.maxValidityMs, keepAlive: false };
 /** Enough for a quarantine, and for a lock whose release was lost. */
 export const WAITING = { timeoutMs: 90_000, intervalMs: 500 };
 
-/** Resolves once each host holds a lease of its own, one of them is the leader, and jobs are running. */
+/** Resolves once each host holds a lease of its own, and one of them is the leader. */
 export async function startWorkload(options: WorkloadOptions, after: Kit["after"]): Promise<Workload> {
   const { urlFor, folder } = options;
   const hosts: Host[] = [];
@@ -75,16 +73,14 @@ export async function startWorkload(options: WorkloadOptions, after: Kit["after"
   }
 
   async function untilWorking(): Promise<void> {
-    const [sinceMs, sinceWallMs] = [performance.now(), Date.now()];
+    const sinceMs = performance.now();
     await until("every host takes a lock", (history) =>
       HOSTS.every((host) => freeGrantsMs(history, host).some((atMs) => atMs > sinceMs)),
     );
-    await until("a run starts", ({ runs }) => runs.some(({ scheduled = 0 }) => scheduled > sinceWallMs));
   }
 
   for (const key of LONG_HELD_KEYS) await untilGranted(key, 1);
   await untilWorking();
-  const firstDueMs = Math.ceil(Date.now() / RUN_EVERY_MS) * RUN_EVERY_MS;
 
   return {
     contendFor(key, how) {
@@ -92,12 +88,6 @@ export async function startWorkload(options: WorkloadOptions, after: Kit["after"
     },
     untilGranted,
     untilWorking,
-    async untilCaughtUp() {
-      for (let dueMs = firstDueMs, nowMs = Date.now(); dueMs <= nowMs; dueMs += RUN_EVERY_MS) {
-        const what = `the run of ${new Date(dueMs).toISOString()} starts`;
-        await until(what, ({ runs }) => runs.some(({ scheduled }) => scheduled === dueMs));
-      }
-    },
     async untilRenewed() {
       const held = historySoFar().leases.filter(({ key }) => LONG_HELD_KEYS.includes(key));
       for (const before of held) {

@@ -26,7 +26,6 @@ const never = math.MaxInt64 / 2e6
 type line struct {
 	Kind, Lease, Key, Token, Resource, Outcome string
 	AtMs, ValidUntilMs, AnsweredMs             float64
-	Scheduled                                  *int64
 }
 
 // What the run itself knows of a phase.
@@ -45,7 +44,7 @@ type lease struct {
 	attemptMs, acquiredMs, validUntilMs, believedMs float64
 }
 
-// One step of a lock, a resource or a scheduled run.
+// One step of a lock or a resource.
 type step struct {
 	does  string
 	token int64
@@ -53,11 +52,9 @@ type step struct {
 
 type state struct {
 	holder, highest int64
-	started         bool
 }
 
 // A lock has one holder, and its tokens grow. A resource takes a write unless it has seen a higher token.
-// A scheduled run starts once.
 func (s state) after(next step) (bool, state) {
 	switch next.does {
 	case "lock":
@@ -68,8 +65,6 @@ func (s state) after(next step) (bool, state) {
 		return s.holder == 0 && next.token > s.highest, state{highest: next.token}
 	case "write":
 		return next.token >= s.highest, state{highest: next.token}
-	case "start":
-		return !s.started, state{started: true}
 	default: // a write that was refused
 		return next.token < s.highest, s
 	}
@@ -116,10 +111,6 @@ func main() {
 				of.validUntilMs = math.Max(of.validUntilMs, each.ValidUntilMs)
 			case "signal", "releasing":
 				of.believedMs = math.Min(of.believedMs, each.AtMs)
-			case "run":
-				if each.Scheduled != nil && described.Exclusion {
-					add(fmt.Sprint("run ", *each.Scheduled), step{"start", *each.Scheduled}, each.AtMs, each.AtMs)
-				}
 			case "write":
 				object := each.Resource + " " + of.key
 				switch each.Outcome {
