@@ -1,10 +1,9 @@
 // `quorum-lock dashboard` over HTTP. nightly/dashboard.test.ts drives it in a browser.
 import { join } from "node:path";
-import { createJobs } from "../../src/jobs/index.js";
 import { expect } from "vitest";
 import { pageWith, send, urlWith } from "../tools/dashboard-client.js";
 import { test } from "./running-cli.js";
-import { NEVER, startDashboard, startHost } from "./running-dashboard.js";
+import { startDashboard, startHost } from "./running-dashboard.js";
 
 test("only a request with the token, from the dashboard's own origin, gets the page", async ({
   cli,
@@ -12,7 +11,7 @@ test("only a request with the token, from the dashboard's own origin, gets the p
 }) => {
   const backend = `sqlite:${join(folder, "locks.db")}`;
   const host = await startHost([backend], "web-1");
-  await createJobs(host).schedule("report", NEVER, () => undefined);
+  await createJobs(host).schedule("report", () => undefined);
   const { url } = await startDashboard(cli, ["--backend", backend]);
   await pageWith(url, "report");
 
@@ -45,12 +44,11 @@ test("Ctrl-C stops it quietly", async ({ cli, folder }) => {
   expect([await dashboard.exited, dashboard.stderr()]).toEqual([130, ""]);
 });
 
-test("the demo shows healthy and failing jobs, and takes no port that is in use", async ({ cli }) => {
+test("the demo shows held locks, and takes no port that is in use", async ({ cli }) => {
   const { url } = await startDashboard(cli, ["--demo"]);
 
-  const page = await pageWith(url, "2 of 6 jobs need attention");
-  expect(page).toContain("ENOSPC");
-  expect(page).toContain("3 of 3 voting");
+  const page = await pageWith(url, "3 of 3 voting");
+  expect(page).toMatch(/\d locks/);
 
   const second = cli(["dashboard", "--backend", "memory:", "--port", url.port]);
   expect([await second.exited, second.stderr()]).toEqual([64, expect.stringContaining("the port is in use")]);

@@ -5,16 +5,12 @@ import { useDeployment } from "./deployment.js";
 import { test, type RunningCli } from "./running-cli.js";
 
 const OPERATOR_COMMANDS = [
-  "jobs",
-  "jobs --json",
-  "jobs nightly",
-  "jobs --forget other",
   "list",
   "inspect nightly",
   "release other --force --yes",
   "raise-token other --at-least 5",
 ];
-const RUN = "run --key nightly --once-per 1h --wait 0";
+const RUN = "run --key nightly --wait 0";
 
 await describeWithServer("redis-7", "with backends down", (server) => {
   const { servers, backends } = useDeployment(server);
@@ -30,21 +26,16 @@ await describeWithServer("redis-7", "with backends down", (server) => {
     return { command, code, stderr: running.stderr().replace(/^quorum-lock: waiting to connect .*\n/gm, "") };
   }
 
-  test("the operator's commands warn about one, and a skipped run stays silent", async ({ cli }) => {
-    expect((await finish(cli, "run --key other --once-per 1h")).code).toBe(0);
-    const recorded = cli(["run", ...backends, "--key", "nightly", "--once-per", "1h", "--", "true"]);
-    expect(await recorded.exited).toBe(0);
+  test("the operator's commands warn about one", async ({ cli }) => {
     await servers[2]?.kill();
 
     // One at a time: with no backend to spare, a process that is starved of CPU would lose its quorum.
-    const skipped = await finish(cli, RUN);
-    const others = [];
-    for (const command of OPERATOR_COMMANDS) others.push(await finish(cli, command));
+    const results = [];
+    for (const command of OPERATOR_COMMANDS) results.push(await finish(cli, command));
 
-    expect(skipped).toMatchObject({ code: 0, stderr: "" });
     const warning =
       /^quorum-lock: warning: c is unavailable \(2 of 3 voting, 2 needed\): c: .*ECONNREFUSED.*\n$/;
-    expect(others).toEqual(
+    expect(results).toEqual(
       OPERATOR_COMMANDS.map((command) => ({ command, code: 0, stderr: expect.stringMatching(warning) })),
     );
   });

@@ -29,7 +29,7 @@ await describeWithServer("redis-7", "quorum-lock run under faults", (server) => 
       const servers = await redises(1, { server });
       await initServers(servers);
       const stays = "setpriv --reuid 12345 --clear-groups sleep 60 & echo $!";
-      const optionsOf = { plain: "", permit: "--permits 1", once: "--once-per 1h" };
+      const optionsOf = { plain: "", permit: "--permits 1" };
       const runs = Object.entries(optionsOf).map(([key, options]) => {
         const all = `--key ${key} --ttl 20s --kill-grace 0s ${options}`.trim();
         return { key, run: cli(runArgs(servers, all, ["sh", "-c", stays]), { through: WITHOUT_KILL }) };

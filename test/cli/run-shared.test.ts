@@ -101,7 +101,6 @@ await describeWithServer("redis-7", "quorum-lock run for several hosts", (server
     [["--permits", "0"], "--permits must be"],
     [["--permits", "2", "--leader"], "--permits and --leader cannot be combined"],
     [["--permits", "2", "--key", "another"], "--permits takes only one --key"],
-    [["--leader", "--once-per", "1h"], "--leader and --once-per cannot be combined"],
     [["--leader", "--wait", "1s"], "--leader and --wait cannot be combined"],
   ] as const)("refuses %j", async ([options, text], { cli }) => {
     const run = cli(["run", "--backend", "redis://127.0.0.1:1", "--key", "k", ...options, "--", "true"]);

@@ -5,13 +5,12 @@ import { once } from "node:events";
 import { expect } from "vitest";
 import { openLocker } from "../../../src/config/index.js";
 import type { Locker } from "../../../src/index.js";
-import { createJobs } from "../../../src/jobs/index.js";
 import { initServers } from "../../tools/init-servers.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { startRedises, type RunningRedis } from "../../tools/servers/redis-server.js";
 import { waitUntil } from "../../tools/servers/wait-until.js";
 import type { RunningCli } from "../running-cli.js";
-import { NEVER, startDashboard } from "../running-dashboard.js";
+import { startDashboard } from "../running-dashboard.js";
 import { askPostgres, test } from "../with-servers.js";
 
 const PASSWORD = "hunter2-secret";
@@ -52,16 +51,9 @@ const command = (...args: string[]): Place => ({
 const PLACES: Readonly<Record<string, Place>> = {
   acquire: failure((locker) => locker.acquire("a", { waitMs: 1_500 })),
   withLock: failure((locker) => locker.withLock("b", { waitMs: 1_500 }, () => undefined)),
-  runOnce: warning((locker) =>
-    createJobs(locker).runOnce("once", { everyMs: 60_000, waitMs: 1_500 }, () => undefined),
-  ),
-  schedule: warning((locker) => createJobs(locker).schedule("new", NEVER, () => undefined)),
   runAsLeader: warning((locker) => locker.runAsLeader("leader", {}, () => undefined)),
-  forgetJob: failure((locker) => createJobs(locker).forget("report")),
   run: command("run", "--key", "c", "--wait", "1500ms", "--", "true"),
-  "run --once-per": command("run", "--key", "d", "--once-per", "1h", "--wait", "1500ms", "--", "true"),
   list: { ...command("list"), onlyReads: true },
-  jobs: { ...command("jobs"), onlyReads: true },
   inspect: { ...command("inspect", "a"), onlyReads: true },
   check: command("check"),
   dashboard: {
@@ -177,7 +169,7 @@ async function expectEverywhere<Server>(
   const scene: Scene = {
     cli: ([name = "", ...args]) => cli([name, ...backends.flatMap((url) => ["--backend", url]), ...args]),
     async open() {
-      const locker = await openLocker({ backends, maxBlockMs: 0 });
+      const locker = await openLocker({ backends });
       const warnings: string[] = [];
       lockers.push(locker);
       locker.on("warning", ({ code, message }) => code !== "BACKEND_NOT_VOTING" && warnings.push(message));
@@ -193,7 +185,6 @@ async function expectEverywhere<Server>(
   try {
     const { locker } = await scene.open();
     await locker.withLock("bootstrap", () => undefined);
-    await (await createJobs(locker).schedule("report", NEVER, () => undefined)).trigger();
     const lease = await locker.acquire("held", { ttlMs: 4_000 });
     const lost = once(lease.signal, "abort");
     await Promise.all(victims.map(cause.make));

@@ -1,6 +1,5 @@
 // The dashboard in a real browser, on three real servers.
 import { once } from "node:events";
-import { createJobs } from "../../../src/jobs/index.js";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import type { Browser, BrowserContextOptions, Page } from "playwright-core";
@@ -8,11 +7,11 @@ import { afterAll, beforeAll, expect, onTestFinished } from "vitest";
 import { launchChromium } from "../../../scripts/chromium.mjs";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import type { RunningRedis } from "../../tools/servers/redis-server.js";
-import { waitUntil } from "../../tools/servers/wait-until.js";
 import { test, type RunningCli } from "../running-cli.js";
-import { NEVER, scheduleAndFail, startDashboard, startHost } from "../running-dashboard.js";
+import { startDashboard, startHost } from "../running-dashboard.js";
 
 const PHONE = { viewport: { width: 360, height: 740 } };
+const KEPT = { keepAlive: true };
 const WITHIN_MS = 60_000;
 
 await describeWithServer("chromium", "the dashboard", () => {
@@ -50,27 +49,24 @@ await describeWithServer("chromium", "the dashboard", () => {
   const overflowOf = (page: Page): Promise<number> =>
     page.evaluate("document.documentElement.scrollWidth - document.documentElement.clientWidth");
 
-  test("shows why a job failed, and turns healthy after its next run", async ({ cli, redises }) => {
+  test("shows a lock and its holder until it is released", async ({ cli, redises }) => {
     const { host, dashboard } = await deploy(cli, await redises(3));
     const { page, errors } = await open(dashboard.url);
-    await shows(page, "No jobs found");
+    await shows(page, "No locks found");
 
-    await scheduleAndFail(host, "invoices", () => Promise.reject(new Error("no space left on device")));
-    await shows(page, "failed: no space left on device");
-    expect(await page.title()).toContain("1 of 1 job needs attention");
+    const lease = await host.acquire("invoices", KEPT);
+    await shows(page, "invoices");
+    expect(await page.locator("#locks tbody").innerText()).toMatch(/invoices\s+held\s+web-1/);
 
-    await page.getByRole("link", { name: "invoices" }).click();
-    await shows(page, "none recorded");
-    await createJobs(host).runOnce("invoices", { everyMs: 1 }, () => undefined);
-    await page.getByRole("link", { name: "Overview" }).click();
-    await shows(page, "1 job, none failing");
+    await lease.release();
+    await shows(page, "No locks found");
 
     expect(errors).toEqual([]);
   });
 
   test("works by keyboard, and a refresh keeps the focus and the input", async ({ cli, redises }) => {
     const { host, dashboard } = await deploy(cli, await redises(3));
-    const payouts = await createJobs(host).schedule("payouts", NEVER, () => undefined);
+    await host.acquire("payouts", KEPT);
     const { page, errors } = await open(dashboard.url);
     const tabTo = async (id: string): Promise<void> => {
       for (
@@ -84,53 +80,34 @@ await describeWithServer("chromium", "the dashboard", () => {
     };
     await shows(page, "payouts");
 
-    // A new row moves the focused one.
-    await tabTo("name-");
-    await createJobs(host).schedule("archive", NEVER, () => undefined);
-    await shows(page, "archive");
-    await page.keyboard.press("Enter");
-    await shows(page, "It has not run yet");
     await tabTo("filter");
     await page.keyboard.type("bank ");
-    await payouts.trigger();
-    await page.getByRole("table").waitFor();
+    await host.acquire("archive", KEPT);
+    await shows(page, "archive");
     await page.keyboard.type("outage\n");
 
-    await shows(page, "No jobs match");
+    await shows(page, "No locks match");
     expect(await page.getByRole("searchbox").inputValue()).toBe("bank outage");
     expect(errors).toEqual([]);
   });
 
-  test("treats names, labels and errors as text, and fits them on a phone", async ({ cli, redises }) => {
+  test("treats keys and labels as text, and fits them on a phone", async ({ cli, redises }) => {
     const markup = `"'><img src=x onerror=alert(1)><script>alert(2)</script>`;
-    const name = `${markup}&job=other#\u202e\n${"W".repeat(300)}`;
+    const name = `${markup}&q=other#\u202e\n${"W".repeat(300)}`;
     const { host, dashboard } = await deploy(cli, await redises(3), markup);
-    await scheduleAndFail(host, name, () => Promise.reject(new Error(`</table>${markup}`)));
-    await host.acquire(`lock${name}`, { keepAlive: true });
+    await host.acquire(name, KEPT);
     const { page, errors } = await open(`${dashboard.url.href}&q=${encodeURIComponent(markup)}`, PHONE);
 
-    const expectHarmless = async (): Promise<void> => {
-      expect(await page.locator("main img, main script").count()).toBe(0);
-      expect(await page.locator("main").innerText()).not.toContain("\u202e");
-      expect(await overflowOf(page)).toBe(0);
-    };
-    await shows(page, `failed: </table>${markup}`);
     await page.locator("#locks tbody").waitFor();
-    await expectHarmless();
-
-    await page.locator("#jobs tbody a").click();
-    await shows(page, "Last success");
-    await expectHarmless();
+    expect(await page.locator("main img, main script").count()).toBe(0);
+    expect(await page.locator("main").innerText()).not.toContain("\u202e");
+    expect(await overflowOf(page)).toBe(0);
     expect(errors).toEqual([]);
   });
 
   test("gives a hostile page nothing, even if that page knows the token", async ({ cli, redises }) => {
     const { host, dashboard } = await deploy(cli, await redises(3));
-    await createJobs(host).schedule("payouts", NEVER, () => undefined);
-    await waitUntil(
-      { what: "the job", timeoutMs: WITHIN_MS },
-      async () => (await createJobs(host).get("payouts")) !== undefined,
-    );
+    await host.acquire("payouts", KEPT);
     const { href, search, port } = dashboard.url;
     const hostile = createServer((_request, response) => {
       response.setHeader("content-type", "text/html");
@@ -153,7 +130,7 @@ await describeWithServer("chromium", "the dashboard", () => {
   test("shows a dead server, a lost quorum, and that its data is stale", async ({ cli, redises }) => {
     const servers = await redises(3);
     const { host, dashboard } = await deploy(cli, servers);
-    await createJobs(host).schedule("payouts", NEVER, () => undefined);
+    await host.acquire("payouts", KEPT);
     const { page } = await open(dashboard.url);
     await shows(page, "payouts");
 
@@ -164,7 +141,7 @@ await describeWithServer("chromium", "the dashboard", () => {
     await servers[1]?.freeze();
     await shows(page, /Stale data.*no quorum.*redis-b.*redis-c/);
     await page.locator("#to-backends").getByText("no quorum").waitFor();
-    expect(await page.locator("#to-jobs").innerText()).toContain("unknown");
+    expect(await page.locator("#to-locks").innerText()).toContain("unknown");
 
     dashboard.signal("SIGTERM");
     expect(await dashboard.exited).toBe(0);
@@ -188,31 +165,27 @@ await describeWithServer("chromium", "the dashboard", () => {
     await restarted.kill();
     await shows(page, "one more failure halts locking");
     await restarted.restart("lost");
-    await (await startHost(urls, "web-2")).acquire("leader", { keepAlive: true });
+    await (await startHost(urls, "web-2")).acquire("leader", KEPT);
 
     await expect.poll(() => findingsOf(page), { timeout: WITHIN_MS }).toEqual(usual);
   });
 
-  test("stays small with 1,000 jobs and 10,000 locks, and finds one of each", async ({ cli, redises }) => {
+  test("stays small with 10,000 locks, and finds one of them", async ({ cli, redises }) => {
     const { host, dashboard } = await deploy(cli, await redises(3));
     const each = (count: number, make: (i: number) => Promise<unknown>) =>
       Promise.all(Array.from({ length: count }, (_, i) => make(i)));
-    await each(999, (i) => createJobs(host).schedule(`job-${i}`, NEVER, () => undefined));
-    await scheduleAndFail(host, "zzz", () => Promise.reject(new Error("boom")));
     for (let i = 0; i < 20; i++)
       await each(500, (j) => host.acquire(`order:${500 * i + j}`, { ttlMs: 600_000 }));
     const { page, errors } = await open(dashboard.url);
 
-    await shows(page, "1 of 1000 jobs needs attention");
     await shows(page, "10000 locks");
-    expect(await page.locator("#jobs tbody").first().innerText()).toContain("zzz");
     expect((await page.content()).length).toBeLessThan(150_000);
 
     await page.locator("#locks").getByRole("link", { name: "Next" }).click();
     await shows(page, "51–100 of 10000");
     await page.getByRole("searchbox").fill("order:7777");
     await page.keyboard.press("Enter");
-    await shows(page, "No jobs match");
+    await shows(page, "order:7777");
     expect(await page.locator("#locks tbody").allInnerTexts()).toEqual([
       expect.stringMatching(/order:7777\s+held\s+web-1/),
     ]);

@@ -13,18 +13,7 @@ const SINGLE_TRANSACTION = `await db.query("START TRANSACTION WITH CONSISTENT SN
 function backup(url: string, start: string): readonly string[] {
   const code = `const db = await (await import("mysql2/promise")).createConnection("${url}?allowPublicKeyRetrieval=true");
     ${start} await db.query("SELECT SLEEP(35)"); await db.end();`;
-  return [
-    "run",
-    "--key",
-    "backup",
-    "--once-per",
-    "12h",
-    "--",
-    process.execPath,
-    "--input-type=module",
-    "-e",
-    code,
-  ];
+  return ["run", "--key", "backup", "--", process.execPath, "--input-type=module", "-e", code];
 }
 
 await describeWithServers(["mariadb", "mysql-8.4"], "a backup under run", (server) => {

@@ -12,7 +12,7 @@ import { describeWithAllServers } from "../../tools/servers/needs.js";
 import type { RunningRedis } from "../../tools/servers/redis-server.js";
 import { startReverseProxy } from "../../tools/servers/start-haproxy.js";
 import { test } from "../running-cli.js";
-import { scheduleAndFail, startHost } from "../running-dashboard.js";
+import { startHost } from "../running-dashboard.js";
 
 const TRANSPARENT = { mountPath: "/locks", rules: [] as readonly string[] };
 const REWRITING = {
@@ -55,16 +55,16 @@ await describeWithAllServers(["chromium", "haproxy"], "a shared dashboard", () =
     await page.goto(`${origin}/login`);
     await page.getByRole("textbox").fill(name);
     await page.keyboard.press("Enter");
-    await page.getByText("failed: disk full").waitFor();
+    await page.getByText("invoices").waitFor();
     return page;
   }
 
-  /** The job "invoices" has failed once, and Alice, who is on call, is looking at it. */
+  /** A worker holds the lock "invoices", and Alice, who is on call, is looking at it. */
   async function deploy(servers: readonly RunningRedis[], { mountPath, rules } = TRANSPARENT) {
     const urls = servers.map(({ url }) => url);
     const host = await startHost(urls, "worker-1");
     await host.admin.bootstrap();
-    await scheduleAndFail(host, "invoices", () => Promise.reject(new Error("disk full")));
+    await host.acquire("invoices", { keepAlive: true });
 
     const sessions = new Set<string>();
     const startInstance = async (label: string): Promise<number> => {
@@ -94,14 +94,11 @@ await describeWithAllServers(["chromium", "haproxy"], "a shared dashboard", () =
       const paths = new Set<string>();
       alice.on("request", (request) => paths.add(new URL(request.url()).pathname));
 
-      await alice.getByRole("link", { name: "invoices" }).click();
-      expect([...paths]).toEqual([path]);
-      await alice.getByText("Last success").waitFor();
-      await alice.getByRole("link", { name: "Overview" }).click();
-      await alice.getByText("1 of 1 job needs attention").waitFor();
       await alice.getByRole("searchbox").fill("payouts");
       await alice.keyboard.press("Enter");
-      await alice.getByText("No jobs match").waitFor();
+      await alice.getByText("No locks match").waitFor();
+      await alice.getByRole("link", { name: "quorum-lock" }).click();
+      await alice.getByText("invoices").waitFor();
 
       expect([...paths]).toEqual([path]);
     },
