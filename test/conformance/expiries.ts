@@ -1,5 +1,5 @@
 /**
- * Decides whether a store keeps locks, counters and job records for as long as the model does.
+ * Decides whether a store keeps locks and counters for as long as the model does.
  *
  * A real server executes a request at some moment between the request and the reply. The model executes it at
  * the first of these moments, so their times may differ by the measured round trips, and by what the store
@@ -10,17 +10,15 @@ import type { BackendSession, Deployment, KeyRecord } from "../../src/core/store
 import type { ConformanceContext } from "../../src/testing/conformance.js";
 import { text } from "../../src/testing/conformance/check.js";
 
-export type RecordKind = "counter" | "job";
-
-/** When a server will delete its records. No reply shows that, so the tests ask the server itself. */
+/** When a server will delete its counters. No reply shows that, so the tests ask the server itself. */
 export interface Expiries {
   /**
-   * Infinity for a record that is never deleted, and 0 for a missing one. Undefined if `inspect` shows the
+   * Infinity for a counter that is never deleted, and 0 for a missing one. Undefined if `inspect` shows the
    * same value.
    */
-  leftMs(kind: RecordKind, name: string): Promise<number | undefined> | undefined;
-  /** How much longer than `wantedMs` the store may keep a record. Default 0. */
-  readonly surplusMs?: (kind: RecordKind, wantedMs: number, deployment: Deployment) => number;
+  leftMs(key: string): Promise<number | undefined> | undefined;
+  /** How much longer than `wantedMs` the store may keep a counter. Default 0. */
+  readonly surplusMs?: (wantedMs: number, deployment: Deployment) => number;
   /**
    * For a store that rounds a lock's remaining time again whenever it rewrites the lock: by how much.
    * Default 0.
@@ -75,7 +73,6 @@ export class ExpiryJudge {
   readonly #countersUntilMs = new Map<string, number>();
   /** By key: how many requests its current lock has seen. */
   readonly #rewrites = new Map<string, number>();
-  readonly #jobsUntilMs = new Map<string, number>();
   #asked: { readonly monotonicMs: number; readonly wallMs: number };
   /** The time between the last two requests. */
   #gapMs = 0;
@@ -134,53 +131,21 @@ export class ExpiryJudge {
     return counter === 0n && this.#context.nowMs() <= untilMs + ROUNDING_MS;
   }
 
-  /** Writes a job record that is to be kept for `keepMs`, or for good. */
-  async writeJob({ jobTexts }: BackendSession, name: string, keepMs: number | undefined): Promise<void> {
-    if (this.#expiries === undefined) return;
-    this.#jobsUntilMs.set(name, this.#context.nowMs() + (keepMs ?? Infinity));
-    await this.timed(async () => {
-      // A store may answer "conflict" once, while it creates the place for job records.
-      for (let tries = 0; tries < 2; tries++) {
-        const seen = await jobTexts.read(name, { mayLockForMs: undefined });
-        const retainUntil = keepMs === undefined ? undefined : seen.now.atMostMs + keepMs;
-        if ((await jobTexts.swap(name, `for ${keepMs}`, seen, retainUntil)) !== "conflict") return;
-      }
-      throw new Error(`the write of job ${name} conflicts, although nobody else writes it`);
-    });
-  }
-
-  /**
-   * Throws unless the server will delete the counters and the job records with these names when the model
-   * does.
-   */
+  /** Throws unless the server will delete the counters of these keys when the model does. */
   async checkStored(keys: readonly string[], model: BackendSession): Promise<void> {
-    const leftMsOf = async (kind: RecordKind, name: string): Promise<number | undefined> =>
-      (await this.timed(async () => this.#expiries?.leftMs(kind, name)))[0];
-    const difference = (what: string, isMs: number, shouldMs: number): Error =>
-      new Error(`the server keeps ${what} for ${isMs} ms; the model says ${shouldMs} ms`);
-
     for (const key of keys.filter((each) => this.#countersUntilMs.has(each))) {
-      const isMs = await leftMsOf("counter", key);
+      const [isMs] = await this.timed(async () => this.#expiries?.leftMs(key));
       const { lock, counterLeftMs: leftMs = 0 } = await model.inspect(key);
       if (isMs !== undefined && !this.#counterFits(isMs, { key, leftMs, isLocked: lock !== undefined }))
-        throw difference(`the counter of ${key}`, isMs, leftMs);
-    }
-    for (const [name, untilMs] of [...this.#jobsUntilMs].filter(([each]) => keys.includes(each))) {
-      const isMs = (await leftMsOf("job", name)) ?? 0;
-      const leftMs = untilMs - this.#asked.monotonicMs;
-      if (!this.#fits(isMs, leftMs, this.#surplusMs("job", leftMs)))
-        throw difference(`job ${name}`, isMs, leftMs);
+        throw new Error(`the server keeps the counter of ${key} for ${isMs} ms; the model says ${leftMs} ms`);
     }
   }
 
   #counterFits(isMs: number, { key, leftMs, isLocked }: WantedCounter): boolean {
     const afterReleaseMs = isLocked ? 0 : (this.#longestLocksMs.get(key) ?? 0);
+    const surplusMs = this.#expiries?.surplusMs?.(leftMs, this.#context.deployment) ?? 0;
     // Even in virtual time, a counter that is ahead of the clock has an expiry with a fraction.
-    return this.#fits(isMs, leftMs, 1 + afterReleaseMs + this.#surplusMs("counter", leftMs));
-  }
-
-  #surplusMs(kind: RecordKind, wantedMs: number): number {
-    return this.#expiries?.surplusMs?.(kind, wantedMs, this.#context.deployment) ?? 0;
+    return this.#fits(isMs, leftMs, 1 + afterReleaseMs + surplusMs);
   }
 
   #fits(isMs: number | undefined, shouldMs: number | undefined, surplusMs = 0): boolean {

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import type { Backend } from "../../src/core/store/backend.js";
 import { memory } from "../../src/backends/memory.js";
 import { openSession } from "../../src/core/store/session.js";
-import type { LockWrite, Store } from "../../src/core/store/store.js";
+import type { Store } from "../../src/core/store/store.js";
 import { readKey } from "../../src/testing/conformance/one-record.js";
 import type { LockRecord } from "../../src/core/protocol/lock-record.js";
 import { conformanceCases } from "../../src/testing/conformance.js";
@@ -26,13 +26,13 @@ function countingBackend({ versionsStartOver, keepsVersion, sessionClockStandsSt
       return {
         ...store,
         fast: undefined,
-        async read(kind, keys, intent) {
-          const read = await store.read(kind, keys, intent);
+        async read(keys, intent) {
+          const read = await store.read(keys, intent);
           const version = versions.get(keys[0] ?? "");
           return { ...read, found: read.found.map((each) => each && { ...each, version }) };
         },
         async write([write], condition) {
-          const { name: key, value: next, version } = write as LockWrite<unknown>;
+          const { name: key, value: next, version } = write;
           const { key: record } = await readKey(store, key, { mayLockForMs: undefined });
           if ((record && versions.get(key)) !== version) return ["conflict"];
           const [outcome] = await store.write([{ ...write, version: record?.version }], condition);

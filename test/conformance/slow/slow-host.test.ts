@@ -1,7 +1,7 @@
 /** On a slow host, the conformance suite neither blames a correct backend nor excuses a broken one. */
 import { expect, test } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
-import type { BackendSession, JobTexts } from "../../../src/core/store/backend.js";
+import type { BackendSession } from "../../../src/core/store/backend.js";
 import { conformanceCases, missingNeeds, type ConformanceCase } from "../../../src/testing/conformance.js";
 import { brokenBackend, FAULTS } from "../broken-backends.js";
 import { DEPLOYMENT, sessionsOf, virtualSetup, type MakeBackend } from "../virtual-context.js";
@@ -19,16 +19,9 @@ async function runDelayed(oneCase: ConformanceCase, make: MakeBackend, delayMs: 
   const outcome = { requests: 0, repeats: 0, failure: "" };
   const late = <T>(send: () => T | Promise<T>): Promise<T> =>
     time.sleep(delayMs(outcome.requests++)).then(send);
-  const delayedTexts = (texts: JobTexts): JobTexts => ({
-    ...texts,
-    read: (...args) => late(() => texts.read(...args)),
-    swap: (...args) => late(() => texts.swap(...args)),
-    list: (...args) => late(() => texts.list(...args)),
-  });
   const delayed = (session: BackendSession): BackendSession =>
     new Proxy(session, {
       get(_, name) {
-        if (name === "jobTexts") return delayedTexts(session.jobTexts);
         const method = (Reflect.get(session, name) as ((...args: unknown[]) => unknown) | undefined)?.bind(
           session,
         );
