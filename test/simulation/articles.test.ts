@@ -24,7 +24,6 @@ const PAGES = {
     "nothing breaks",
     "only in the browser",
   ],
-  "jobs/scheduled-jobs": [/ran twice/, /^B skips the job/],
 };
 
 /** The worlds of a page, each as far as its text. */

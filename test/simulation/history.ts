@@ -1,7 +1,5 @@
 /** What happened in one simulated world, by true time. The checkers read nothing else. */
-import type { SkipReason } from "../../src/jobs/index.js";
 import type { Instant } from "../../src/core/protocol/time.js";
-import type { Job } from "./schedule.js";
 import type { Sharing } from "./sharing.js";
 
 /** The protocol's assumptions that hold in a world. They determine which guarantees apply. */
@@ -118,22 +116,6 @@ export interface ForcedRecord {
   readonly atMs: number;
   /** When the last backend had done it; undefined while one has not. */
   doneAtMs: number | undefined;
-}
-
-/** One call of `runOnce`. */
-export interface RunRecord {
-  readonly key: string;
-  readonly job: Job;
-  readonly client: string;
-  /** Wall time in milliseconds; undefined where the job has a period only. */
-  readonly scheduledMs: number | undefined;
-  readonly calledAtMs: number;
-  /** The lease under which the job started, and when; undefined where it did not. */
-  start: { readonly atMs: number; readonly token: number; readonly lockedAtMs: number } | undefined;
-  /** Undefined where the process died or the world ended first. "error": `runOnce` rejected. */
-  outcome: "ran" | SkipReason | "error" | undefined;
-  /** The last run that "already-ran" or "superseded" named. */
-  lastRunAtMs: number | undefined;
 }
 
 /** One job that got several keys at once. */
@@ -264,7 +246,6 @@ export interface History {
   readonly overstated: readonly OverstatedRecord[];
   readonly refusals: readonly RefusalRecord[];
   readonly forced: readonly ForcedRecord[];
-  readonly runs: readonly RunRecord[];
   readonly calls: readonly CallRecord[];
   /** Undefined where clients use plain locks. */
   readonly sharing: Sharing | undefined;
@@ -291,7 +272,6 @@ export type Promised =
   | "progress"
   | "true refusals"
   | "wait queue"
-  | "runs once"
   | "sharing"
   | "no leaks";
 
@@ -348,6 +328,5 @@ export type CheckerName =
   | "waking"
   | "turns"
   | "standstill"
-  | "runs"
   | "calls"
   | "sharing";

@@ -71,14 +71,13 @@ function storeOn(
     wakeUps: kind === "postgres" ? remote.wakeUps : undefined,
     connectivity: pool ?? kept,
     close: () => (pool ?? kept).leave(),
-    read(recordKind, names, intent) {
-      const run = () => remote.read(recordKind, names, intent);
+    read(names, intent) {
+      const run = () => remote.read(names, intent);
       return send({ keys: Math.max(1, names.length), commits: false, run }, intent.caller);
     },
     write(writes, condition) {
       const statement = { keys: writes.length, commits: true, run: () => remote.write(writes, condition) };
-      const isLoneLock = writes.length === 1 && writes[0].kind === "lock";
-      if (kind !== "postgres" || !isLoneLock) return send(statement, condition.caller);
+      if (kind !== "postgres" || writes.length > 1) return send(statement, condition.caller);
       return send(
         { ...statement, commits: condition.mayBeLost !== true, rows: [writes[0].name] },
         condition.caller,
@@ -94,7 +93,7 @@ function storeOn(
         ? undefined
         : {
             maxKeys: MAX_KEYS,
-            ...(pool && { connections: pool.limit, maxJobs: MAX_KEYS }),
+            ...(pool && { connections: pool.limit }),
           },
   };
 }

@@ -1,17 +1,15 @@
 /**
- * A random world with one replicated SQL server and the default settings. Hosts compete for a lock and run a
- * scheduled job, while the server is restarted, switched over and restored. Unlike the main simulation, it
- * has writes that are visible before they are durable, and it judges what an incident costs as well as
- * whether it is safe.
+ * A random world with one replicated SQL server and the default settings. Hosts compete for a lock and do
+ * periodic work under another, while the server is restarted, switched over and restored. Unlike the main
+ * simulation, it has writes that are visible before they are durable, and it judges what an incident costs as
+ * well as whether it is safe.
  */
 import { createLocker } from "../../src/core/api/create-locker.js";
 import type { Locker } from "../../src/core/api/locker.js";
 import type { Lease } from "../../src/index.js";
 import { createVirtualTime, faulty, type VirtualTime } from "../../src/testing/index.js";
-import { createJobs } from "../../src/jobs/index.js";
 import { ReplicatedServer } from "./replicated-server.js";
 
-const CRON = "*/30 * * * * *";
 const PERIOD_MS = 30_000;
 /** Longer than a quarantine, and than a lock whose release was lost. */
 const RECOVERY_MS = 40_000;
@@ -35,19 +33,15 @@ const INCIDENTS: Readonly<Record<string, (world: World) => Promise<void>>> = {
     }),
 
   async "a failover after the standby has stalled"(world) {
-    const [holder, jobs] = [world.newHost(), createJobs(world.newHost())];
+    const holder = world.newHost();
     // A request is only sent again if its connection has worked before.
     await world.tryToLock("earlier", holder);
-    await world.until(createJobs(holder).runOnce("old", { everyMs: PERIOD_MS }, () => undefined));
     world.server.isStandbyStalled = true;
     await world.tryToLock("stalled", holder);
-    const isForgotten = await world.succeeds(() => jobs.forget("old"));
     await world.time.advance(world.upTo(5_000));
     world.server.promoteStandby();
 
     await world.tryToLock("stalled");
-    if (isForgotten && (await world.until(jobs.get("old"))) !== undefined)
-      world.wrong.add("a forgotten job came back");
   },
 
   async "a failover that loses data"(world) {
@@ -85,10 +79,9 @@ class World {
   readonly wrong = new Set<string>();
   /** The latest lease on each key. */
   readonly #leases = new Map<string, Lease>();
-  /** The scheduled times of the runs that have started. */
-  readonly #runs: number[] = [];
   /** The hosts of the current incident. */
   readonly #visitors: Locker[] = [];
+  #failedPeriodicCalls = 0;
 
   constructor(seed: number) {
     this.time = createVirtualTime({ seed, drain: () => new Promise((done) => setImmediate(done)) });
@@ -98,17 +91,17 @@ class World {
   async start(): Promise<void> {
     for (const host of [this.#connect(), this.#connect()]) {
       void this.#compete(host);
-      await createJobs(host).schedule("job", { cron: CRON }, ({ scheduledAt }) => this.#noteRun(scheduledAt));
+      void this.#workPeriodically(host);
     }
     await this.time.advance(RECOVERY_MS);
   }
 
-  /** Maintenance that may cost no lease, no run, and hardly any time beyond its own outage. */
+  /** Maintenance that may cost no lease, no waiting call, and hardly any time beyond its own outage. */
   async routinely(maintain: () => Promise<void>): Promise<void> {
     const holder = this.newHost();
     const lease = await this.until(holder.acquire("long job"));
     await this.time.advance(this.upTo(10_000));
-    const lastRun = this.#runs.length - 1;
+    const failedBefore = this.#failedPeriodicCalls;
 
     await maintain();
 
@@ -116,9 +109,7 @@ class World {
     await this.until(lock).catch(() => this.wrong.add("locking stayed paused"));
     await this.time.advance(PERIOD_MS);
     if (lease.signal.aborted) this.wrong.add("a lease was lost");
-    const runs = this.#runs.slice(lastRun);
-    const hasGap = runs.some((atMs, i) => atMs - (runs[i - 1] ?? atMs) > PERIOD_MS);
-    if (runs.length < 2 || hasGap) this.wrong.add("a run was skipped");
+    if (this.#failedPeriodicCalls > failedBefore) this.wrong.add("a waiting call failed");
   }
 
   async outage(ms: number): Promise<void> {
@@ -127,7 +118,7 @@ class World {
     this.server.isDown = false;
   }
 
-  /** Loses a lock that is in use, and often the record of a run. */
+  /** Loses a lock that is in use. */
   async loseData(): Promise<void> {
     const { confirmed } = this.server;
     await this.tryToLock("lost");
@@ -143,12 +134,6 @@ class World {
   /** The host takes the key if it can, and keeps it for the rest of the incident. */
   async tryToLock(key: string, host = this.newHost()): Promise<void> {
     await this.until(this.#lock(host, key));
-  }
-
-  /** An operator tries a command three times. */
-  async succeeds(command: () => Promise<unknown>): Promise<boolean> {
-    const [result] = await this.until(Promise.allSettled([command().catch(command).catch(command)]));
-    return result.status === "fulfilled";
   }
 
   newHost(): Locker {
@@ -185,6 +170,13 @@ class World {
     }
   }
 
+  async #workPeriodically(host: Locker): Promise<never> {
+    for (;;) {
+      host.withLock("periodic", () => undefined).catch(() => this.#failedPeriodicCalls++);
+      await this.time.sleep(PERIOD_MS);
+    }
+  }
+
   async #lock(host: Locker, key: string): Promise<Lease | undefined> {
     // Failing to get a lock is always safe.
     const lease = await host.acquire(key, { waitMs: 0 }).catch(() => undefined);
@@ -196,10 +188,5 @@ class World {
       this.wrong.add(`the token of "${key}" went back`);
     this.#leases.set(key, lease);
     return lease;
-  }
-
-  #noteRun(scheduledAt: Date): void {
-    if (this.#runs.includes(scheduledAt.getTime())) this.wrong.add("a run was repeated");
-    this.#runs.push(scheduledAt.getTime());
   }
 }

@@ -7,7 +7,7 @@ import { runMaintenanceWorld } from "./maintenance-world.js";
 
 export function itJudgesMaintenanceWorlds(worlds: number): void {
   test.each(Array.from({ length: worlds }, (_, i) => i + 1))(
-    "in world %i, routine maintenance costs only its outage, and no failover gives two holders or repeats a run",
+    "in world %i, routine maintenance costs only its outage, and no failover gives two holders",
     async (seed) => {
       expect(await runMaintenanceWorld(seed)).toEqual([]);
     },

@@ -10,7 +10,6 @@ import type {
   WriteRecord,
 } from "./history.js";
 import type { AcquireRequest } from "../../src/core/protocol/lock-record.js";
-import type { Instant } from "../../src/core/protocol/time.js";
 import type { Kernel } from "./kernel.js";
 import type { SimProcess } from "./process.js";
 
@@ -35,8 +34,6 @@ export interface Recorder {
   /** The caller received the lease that the event announced. */
   given(process: SimProcess, lease: HeldLease): LeaseRecord | undefined;
   extended(process: SimProcess, event: LockerEvents["extended"]): void;
-  /** The renewal worker has extended the lease of this owner. */
-  readonly extendedElsewhere: (owner: string, validUntil: Instant) => void;
   lost(process: SimProcess, event: Omit<LockerEvents["lost"], "heldMs">): void;
   /** A lease that is left to expire has no `lost` event, so only its signal shows when it ends. */
   followSignal(process: SimProcess, lease: HeldLease): void;
@@ -203,14 +200,6 @@ export function createRecorder(kernel: Kernel): Recorder {
         behindOldEnd,
       });
       traceEvent(process, "lease", `extended ${record.key} with token ${record.token}`);
-    },
-
-    extendedElsewhere(owner: string, validUntil: Instant): void {
-      const record = byHash.get(hashOf(owner))?.record;
-      record?.ends.push({ setAtMs: kernel.nowMs, validUntil });
-      if (record === undefined) return;
-      const text = `its renewal worker extended ${record.key} with token ${record.token}`;
-      kernel.trace?.({ atMs: kernel.nowMs, lane: record.client, kind: "lease", text });
     },
 
     lost(process: SimProcess, event: Omit<LockerEvents["lost"], "heldMs">): void {

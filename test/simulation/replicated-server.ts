@@ -5,7 +5,7 @@
 import { DURABLE_BY_WALL_CLOCK, SQL_MAINTENANCE_MS } from "../../src/backends/shared/capabilities.js";
 import { BackendError } from "../../src/core/errors/errors.js";
 import type { Backend } from "../../src/core/store/backend.js";
-import type { RecordKind, Records, Store, Stored, Swapped } from "../../src/core/store/store.js";
+import type { Records, Store, Stored, Swapped } from "../../src/core/store/store.js";
 import type { VirtualTime } from "../../src/testing/index.js";
 import { addressOf } from "../../src/core/store/address.js";
 
@@ -49,16 +49,14 @@ export class ReplicatedServer {
   }
 
   backend(): Backend {
-    const nothing = async () => ({ keys: [], next: undefined });
     const store: Store<object> = {
-      read: async (kind, names) => this.#read(kind, names),
-      write: async ([{ kind, name, value, version }], { seen, underMetadata }) =>
+      read: async (names) => this.#read(names),
+      write: async ([{ name, value, version }], { seen, underMetadata }) =>
         underMetadata && seen.metadata?.version !== this.#visible.get(METADATA)?.version
           ? ["conflict"]
-          : [this.#write(`${kind} ${name}`, value, version, seen.origin)],
+          : [this.#write(`lock ${name}`, value, version, seen.origin)],
       swapMetadata: async (text, seen, origin) => this.#write(METADATA, text, seen, origin),
-      list: nothing,
-      listJobs: nothing,
+      list: async () => ({ keys: [], next: undefined }),
       checkHealth: async () => ({ server: "simulated", wallMs: undefined, findings: [] }),
       close: async () => undefined,
     };
@@ -78,7 +76,7 @@ export class ReplicatedServer {
     };
   }
 
-  #read(kind: RecordKind, names: readonly string[]): Records<object> {
+  #read(names: readonly string[]): Records<object> {
     const origin = this.#route();
     const rows = origin === "standby" ? this.confirmed : this.#visible;
     const nowMs = Number(this.#clock.wallMicros()) / 1000;
@@ -90,7 +88,7 @@ export class ReplicatedServer {
       predecessor: origin === "standby" ? undefined : this.#predecessor,
       serverId: origin,
       metadata: rows.get(METADATA) as Stored<string, object> | undefined,
-      found: names.map((name) => rows.get(`${kind} ${name}`)) as Records<object>["found"],
+      found: names.map((name) => rows.get(`lock ${name}`)) as Records<object>["found"],
     };
   }
 

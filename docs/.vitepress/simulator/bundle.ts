@@ -10,7 +10,6 @@ import { SIMULATOR_EDITS } from "./edits.js";
 
 const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
 const NODE = fileURLToPath(new URL("node.ts", import.meta.url));
-const BUFFER = "const Buffer = { byteLength: (text) => new TextEncoder().encode(text).length };";
 
 export function simulatorBundle(): Plugin {
   return {
@@ -26,7 +25,6 @@ export function simulatorBundle(): Plugin {
     transform(code, id) {
       if (id === `${ROOT}src/core/runtime/real-time.ts`)
         return `import process from "node:process";\n${code}`;
-      if (id === `${ROOT}src/jobs/records/job-store.ts`) return `${BUFFER}\n${code}`;
 
       const edits = SIMULATOR_EDITS.filter(({ file }) => id === `${ROOT}${file}.ts`);
       return edits.length === 0 ? undefined : edits.reduce(applyEdit, code);

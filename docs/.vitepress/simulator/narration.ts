@@ -14,7 +14,7 @@ export interface Narration {
   readonly mood: "calm" | "trouble" | "saved" | "broken";
 }
 
-/** How long a rejected write or a skipped job stays on display. */
+/** How long a rejected write stays on display. */
 const NEWS_MS = 300;
 /** A lock is briefly free whenever it changes hands, which isn't worth reporting. */
 const FREE_MS = 120;
@@ -36,8 +36,6 @@ export function breachText(world: World, { kind, holders: both }: Breach): strin
       return `Broken: a stale write replaced a newer one. ${gone}`;
     case "lost deposit":
       return `Broken: the workers overwrote each other's deposits. ${gone}`;
-    case "ran twice":
-      return "Broken: the job ran twice, and paid twice.";
   }
 }
 
@@ -47,17 +45,13 @@ export function tokenNumber(world: World, token: number): number {
 }
 
 function news(world: World): Narration | undefined {
-  const { account, skips, writes } = world;
-  const isNew = (atMs: number): boolean => world.nowMs() - atMs < NEWS_MS;
+  const { account, writes } = world;
   const write = writes.at(-1);
-  if (write?.accepted === false && isNew(write.atMs)) {
-    const [old, newest] = [write.lease.token, account.highest ?? 0].map((token) => tokenNumber(world, token));
-    const text = `Rejected. ${letterOf(write.lease)} has token ${old}, but the account has already seen ${newest}. No money is lost.`;
-    return { key: "rejected", mood: "saved", text };
-  }
-  const skip = skips.at(-1);
-  if (skip === undefined || !isNew(skip.atMs)) return undefined;
-  return { key: "skipped", mood: "saved", text: `${skip.letter} skips the job, because it has already run.` };
+  if (write?.accepted !== false || world.nowMs() - write.atMs >= NEWS_MS) return undefined;
+
+  const [old, newest] = [write.lease.token, account.highest ?? 0].map((token) => tokenNumber(world, token));
+  const text = `Rejected. ${letterOf(write.lease)} has token ${old}, but the account has already seen ${newest}. No money is lost.`;
+  return { key: "rejected", mood: "saved", text };
 }
 
 function free(world: World, views: readonly ServerView[]): Narration | undefined {

@@ -15,16 +15,6 @@ export function setMaxListeners(): void {
   // Browsers have no listener limit.
 }
 
-/** Handles what job records consist of: primitives, arrays and plain objects. */
-export function isDeepStrictEqual(a: unknown, b: unknown): boolean {
-  if (typeof a !== "object" || typeof b !== "object" || a === null || b === null) return Object.is(a, b);
-  const keys = Object.keys(a);
-  return (
-    keys.length === Object.keys(b).length &&
-    keys.every((key) => key in b && isDeepStrictEqual(Reflect.get(a, key), Reflect.get(b, key)))
-  );
-}
-
 export const inspect = { custom: Symbol("inspect") };
 
 /** The simulator's jobs never nest locker calls. */

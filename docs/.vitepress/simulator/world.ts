@@ -30,15 +30,9 @@ import { turn } from "./turn.js";
 /** A safety violation. */
 export interface Breach {
   readonly atMs: number;
-  readonly kind: "two holders" | "old write" | "lost deposit" | "ran twice";
+  readonly kind: "two holders" | "old write" | "lost deposit";
   /** The clients that hold the lock at that moment, by their letters. */
   readonly holders: readonly string[];
-}
-
-/** A scheduled run that a client skipped because another client had already done it. */
-interface Skip {
-  readonly atMs: number;
-  readonly letter: string;
 }
 
 /** The lock's state on one server. */
@@ -59,7 +53,6 @@ export interface World {
   readonly flights: readonly Flight[];
   readonly accountMessages: readonly AccountMessage[];
   readonly writes: readonly Write[];
-  readonly skips: readonly Skip[];
   readonly faults: readonly Fault[];
   /** The first one. */
   readonly breach: () => Breach | undefined;
@@ -106,7 +99,6 @@ export async function createWorld(scenario: Scenario): Promise<World> {
   const flights: Flight[] = [];
   const accountMessages: AccountMessage[] = [];
   const writes: Write[] = [];
-  const skips: Skip[] = [];
   const faults: Fault[] = [];
   let breach: Breach | undefined;
   /** How many leases and writes the checkers have seen. */
@@ -116,7 +108,6 @@ export async function createWorld(scenario: Scenario): Promise<World> {
     servers,
     recorder,
     account,
-    job: scenario.job,
     settings,
     countsFromReply: without.includes("counting"),
     onFlight: (flight) => {
@@ -124,7 +115,6 @@ export async function createWorld(scenario: Scenario): Promise<World> {
     },
     onAccountMessage: (message) => accountMessages.push(message),
     onWrite: (lease, write) => writes.push({ atMs: kernel.nowMs, lease, ...write }),
-    onSkipped: (letter) => skips.push({ atMs: kernel.nowMs, letter }),
   };
   for (const stretch of found(servers, deployment, kernel)) await pass(stretch);
   const lives = new Map<string, number>();
@@ -139,7 +129,6 @@ export async function createWorld(scenario: Scenario): Promise<World> {
     flights,
     accountMessages,
     writes,
-    skips,
     faults,
     breach: () => breach,
     leases: () => recorder.records().leases,
@@ -213,20 +202,11 @@ export async function createWorld(scenario: Scenario): Promise<World> {
           ? "old write"
           : missing(account) > 0
             ? "lost deposit"
-            : ranTwice(writes)
-              ? "ran twice"
-              : undefined;
+            : undefined;
     if (kind === undefined) return;
     const held = records.leases.filter((lease) => isValidAt(lease, kernel.nowMs));
     breach = { atMs: kernel.nowMs, kind, holders: [...new Set(held.map(letterOf))].sort() };
   }
-}
-
-function ranTwice(writes: readonly Write[]): boolean {
-  const scheduled = writes.flatMap(({ accepted, scheduledMs }) =>
-    accepted && scheduledMs !== undefined ? [scheduledMs] : [],
-  );
-  return new Set(scheduled).size < scheduled.length;
 }
 
 /** Whether a server is up and hasn't lost any locks. */

@@ -8,7 +8,6 @@ import { checkLiveness } from "./liveness.js";
 import { checkLossSignal } from "./loss-signal.js";
 import { checkRefusals } from "./refusals.js";
 import { checkResurrection } from "./resurrection.js";
-import { checkRuns } from "./runs.js";
 import { checkSharing } from "./sharing.js";
 import { checkStaleWrites } from "./stale-writes.js";
 import { checkStandstill } from "./standstill.js";
@@ -31,7 +30,6 @@ export const CHECKERS: Readonly<Record<CheckerName, (history: History) => readon
   waking: checkWaking,
   turns: checkTurns,
   standstill: checkStandstill,
-  runs: checkRuns,
   calls: checkCalls,
   sharing: checkSharing,
 };

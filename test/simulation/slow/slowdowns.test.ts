@@ -89,10 +89,10 @@ describe.each(DURABLE)("on %s", (store) => {
   });
 
   test.each<Slowdown>([{ commitMs: 400 }, { roundTripMs: 150 }])(
-    "300 jobs start within 30 seconds of %o, and other calls are served",
+    "300 calls at once get their locks within 30 seconds of %o, and other calls are served",
     async (slowdown) => {
-      const { jobDelaysMs, failedCalls, longestFirstWaitMs } = await run(store, slowdown, { jobs: 300 });
-      expect(jobDelaysMs.filter((ms) => ms < 30_000)).toHaveLength(300);
+      const { burstWaitsMs, failedCalls, longestFirstWaitMs } = await run(store, slowdown, { burst: 300 });
+      expect(burstWaitsMs.filter((ms) => ms < 30_000)).toHaveLength(300);
       expect(failedCalls).toBe(0);
       expect(longestFirstWaitMs).toBeLessThan(8_000);
     },
@@ -164,7 +164,7 @@ test("nor does a move stop a host that has more calls than its limit allows", as
   expect((await run("redis", { roundTripMs: 1_500 }, changes)).slowRate).toBeGreaterThan(40);
 });
 
-test("1,500 jobs on a distant MySQL cost no lease", async () => {
-  const changes = { jobs: 1_500, waitMs: undefined, slowMs: 60_000 };
+test("1,500 calls at once on a distant MySQL cost no lease", async () => {
+  const changes = { burst: 1_500, waitMs: undefined, slowMs: 60_000 };
   expect(await run("mysql", { roundTripMs: 150 }, changes)).toMatchObject({ failedCalls: 0, lostLeases: 0 });
 });

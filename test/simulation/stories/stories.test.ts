@@ -15,7 +15,6 @@ import type { VoteReport } from "../../../src/core/errors/errors.js";
 import { labelOf } from "../../../src/core/protocol/owner.js";
 import { parseMembership } from "../../../src/core/protocol/membership.js";
 import { createVirtualTime, faulty } from "../../../src/testing/index.js";
-import { createJobs } from "../../../src/jobs/index.js";
 import { ANY_DEPLOYMENT, drain } from "../../unit/core/locker/stage.js";
 import { tryWithDetails } from "../../tools/try-with-details.js";
 
@@ -115,16 +114,6 @@ function createWorld(fanOut: "all" | undefined): (commands: readonly string[]) =
     knows: async () => undefined,
     // Higher than any clock, so that every server counts up from it.
     raises: async ({ locker }, key) => locker.admin.raiseToken(key, 5_000_000_000_000_000),
-    async runs({ name, locker }, job, timeOfDay, ifUnknown) {
-      const options = {
-        scheduledAt: new Date(`2027-01-15T${timeOfDay}Z`),
-        ifUnknown: ifUnknown === "skip-if-unknown" ? ("skip" as const) : undefined,
-      };
-      const outcome = await createJobs(locker).runOnce(job, options, () =>
-        say(`${name} runs the ${job} of ${timeOfDay}`),
-      );
-      if (!outcome.ran) say(`${name} skips the ${job} of ${timeOfDay}: ${outcome.reason}`);
-    },
     changes: async ({ locker }) => locker.admin.changeServers(),
     reaches: async ({ reach }, server, delay = "") => reach(SERVERS.indexOf(server), msOf(delay)),
     sleeps: async ({ process }, duration) => process.suspend(msOf(duration)),
