@@ -26,7 +26,6 @@ export const FAILURES = {
 
 const a = { key: "a", keys: ["a"] };
 const rival: Step = { call: "acquire", keys: a.keys, host: 2, afterMs: 500, waitMs: 0 };
-const schedule: Step = { call: "schedule", host: 2, workMs: 100 };
 /** The third server never hears of this host's locks, so they depend on both others. */
 const onBareMajority: TimedFault = { fault: "lost requests", at: "call", servers: [2], forMs: 20_000 };
 const raise: Step = { call: "raiseToken", key: a.key, aheadMs: 3_600_000, host: 3 };
@@ -83,15 +82,26 @@ export const OPERATIONS = {
       { call: "withLock", keys: ["b"], host: 2, afterMs: 500, workMs: 6_000 },
     ],
   },
-  runOnce: { steps: [{ call: "runOnce", waitMs: 120_000, workMs: 100 }] },
-  "a retry": { retries: 1, steps: [{ call: "runOnce", workMs: 100, failures: 1 }] },
-  "a run that ends during a drain": {
-    retries: 1,
-    steps: [{ call: "runOnce", workMs: 100, faults: [{ fault: "drain", at: "grant", forMs: 20_000 }] }],
+  "a callback that ends during a drain": {
+    steps: [
+      {
+        call: "withLock",
+        keys: a.keys,
+        workMs: 100,
+        faults: [{ fault: "drain", at: "grant", forMs: 20_000 }],
+      },
+    ],
   },
-  "a handover": {
-    retries: 1,
-    steps: [{ call: "runOnce", workMs: 5_000, faults: [{ fault: "drain", at: "grant", forMs: 2_000 }] }],
+  "a callback that outlasts a drain": {
+    steps: [
+      {
+        call: "withLock",
+        keys: a.keys,
+        workMs: 5_000,
+        faults: [{ fault: "drain", at: "grant", forMs: 2_000 }],
+      },
+      { ...rival, afterMs: 3_000 },
+    ],
   },
 } satisfies Record<string, Omit<Scenario, "servers">>;
 
@@ -114,22 +124,17 @@ export const LONG_OPERATIONS = {
       { call: "inspect", key: a.key, host: 2 },
     ],
   },
-  "a host dies, and another takes its run over": {
-    retries: 1,
+  "a host dies, and another takes its lock over": {
     steps: [
-      { call: "runOnce", workMs: 100, faults: [{ fault: "kill", at: "halfway" }] },
-      { call: "runOnce", host: 2, afterMs: 11_000, workMs: 100 },
+      { call: "withLock", keys: a.keys, workMs: 100, faults: [{ fault: "kill", at: "halfway" }] },
+      { call: "withLock", keys: a.keys, host: 2, afterMs: 11_000, workMs: 100 },
     ],
   },
-  "two hosts start one run": {
+  "two hosts try one key at once": {
     steps: [
-      { call: "runOnce", workMs: 100 },
-      { call: "runOnce", host: 2, workMs: 100 },
+      { call: "withLock", keys: a.keys, waitMs: 0, workMs: 100 },
+      { call: "withLock", keys: a.keys, host: 2, waitMs: 0, workMs: 100 },
     ],
-  },
-  schedule: { steps: [schedule] },
-  "forget a job": {
-    steps: [schedule, { call: "forgetJob", afterMs: 11_000 }, { call: "jobs", afterMs: 500 }],
   },
 } satisfies Record<string, Omit<Scenario, "servers">>;
 
@@ -139,9 +144,9 @@ export const RECONFIGURATION = {
     members: 1,
     steps: [
       { call: "changeServers", host: 3 },
-      // The job needs a spare, so it can't start during their quarantine. Polling through all of it would
+      // The call needs a spare, so it can't win during their quarantine. Polling through all of it would
       // double the requests.
-      { call: "runOnce", afterMs: 31_500 },
+      { call: "withLock", keys: ["b"], afterMs: 31_500 },
       { ...rival, afterMs: 8_500 },
     ],
   },

@@ -9,10 +9,6 @@ export interface History {
   /** The calls of `raiseToken` that succeeded. */
   readonly raises: { readonly key: string; readonly token: number; readonly atMs: number }[];
   readonly answers: Answer[];
-  readonly attempts: Attempt[];
-  readonly dueRuns: DueRun[];
-  /** Each event, warning or result that says that a job's run was not started. */
-  readonly skipReports: { readonly job: string; readonly atMs: number }[];
   readonly faults: StruckFault[];
   /**
    * Valid leases whose key some majority of the servers would have granted before their end. See
@@ -86,23 +82,6 @@ interface Write {
   readonly isAccepted: boolean;
 }
 
-/** One call of a job's function. */
-export interface Attempt {
-  readonly job: string;
-  readonly scheduledMs: number;
-  readonly hold: Hold;
-  end?: {
-    readonly how: "succeeded" | "failed" | "handed over";
-    readonly atMs: number;
-    readonly leaseLeftMs: number;
-  };
-}
-
-interface DueRun {
-  readonly job: string;
-  readonly scheduledMs: number;
-}
-
 export interface StruckFault extends Fault {
   readonly servers: readonly number[];
   readonly fromMs: number;
@@ -117,9 +96,6 @@ export function emptyHistory(scenario: Scenario): History {
     writes: [],
     raises: [],
     answers: [],
-    attempts: [],
-    dueRuns: [],
-    skipReports: [],
     faults: [],
     unprotected: [],
     leftovers: [],

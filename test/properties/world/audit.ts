@@ -133,7 +133,7 @@ export class Audit {
 
     // It belongs to an attempt that failed, or to a recipe.
     const calls = history.calls.filter((call) => call.host === host);
-    return calls.every(({ step, endedAtMs = Infinity }) => step.call !== "schedule" && endedAtMs <= sinceMs);
+    return calls.every(({ endedAtMs = Infinity }) => endedAtMs <= sinceMs);
   }
 
   /** In true time. A server that has lost its metadata record starts a quarantine when it is next used. */
