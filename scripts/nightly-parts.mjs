@@ -44,7 +44,6 @@ const PATTERNS = {
   exhaustive: /^test\/exhaustive\//,
   specification: /^test\/docs\/specification\/|\/specification-rules\./,
   "planted-bugs": /^test\/planted\/nightly\/mutants\./,
-  "schedule-rules": /\/nightly\/schedule-rules\./,
   properties: /^test\/properties\/(?!slow|.*(each-request|reconfiguration))/,
   "each-request": /^test\/properties\//,
   "property-rules": /\/nightly\/(property|run)-rules\./,

@@ -29,7 +29,6 @@ jobs:
           - exhaustive
           - specification
           - planted-bugs
-          - schedule-rules
           - properties
           - each-request
           - property-rules
