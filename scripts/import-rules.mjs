@@ -30,7 +30,7 @@ const LOCKER_LAYERS = [
   ["membership/"],
   ["(create-)?core"],
   ["query/", "vote/"],
-  ["wait/", "(hold|renewal-worker)/"],
+  ["wait/", "hold/"],
 ].map((row) => row.map((layer) => `core/locker/${layer}`));
 
 /**
@@ -41,7 +41,7 @@ const LOCKER_LAYERS = [
 const RULES = [
   { of: "core/protocol/" },
   { of: "core/runtime/process-refs", may: [ASYNC_CONTEXT, REAL_TIME], types: ["core/protocol/time"] },
-  ...[ASYNC_CONTEXT, REAL_TIME, "core/runtime/peek-signal"].map((of) => ({ of })),
+  ...[ASYNC_CONTEXT, REAL_TIME].map((of) => ({ of })),
   { of: "core/errors/", types: ["core/protocol/"] },
   { of: "core/store/", may: ["core/(errors|protocol)/", REAL_TIME] },
   { of: "core/options/", may: BASICS, types: [BACKEND] },
@@ -66,13 +66,7 @@ const RULES = [
     ],
     types: [BACKEND],
   },
-  // This is the only import that leaves core/.
-  {
-    of: "core/admin/",
-    may: [...LOCK, "core/recipes/"],
-    types: [BACKEND],
-    lazily: ["jobs/records/copy-record"],
-  },
+  { of: "core/admin/", may: [...LOCK, "core/recipes/"], types: [BACKEND] },
   { of: "core/api/", may: [...LOCK, "core/(admin|recipes)/"], types: [BACKEND] },
 
   // Each adapter has a row of its own, so that it can't import another.
@@ -92,7 +86,7 @@ const RULES = [
       "core/errors/",
       "core/protocol/token",
       "core/options/keys",
-      "core/runtime/(async-context|peek-signal|real-time)",
+      "core/runtime/(async-context|real-time)",
     ],
   },
   {
@@ -108,33 +102,21 @@ const RULES = [
     lazily: ["backends/", DRIVERS],
   },
 
-  { of: "jobs/rules/", may: ["core/protocol/"] },
-  { of: "jobs/records/", may: [...LOCK, "core/store/", "jobs/rules/"] },
-  { of: "jobs/run/", may: [...LOCK, "jobs/(rules|records)/"], types: [BACKEND] },
-  { of: "jobs/schedule/", may: [...LOCK, "jobs/(rules|records|run)/"] },
-  { of: "jobs/admin/", may: [...LOCK, "jobs/(rules|records|run|schedule)/"] },
-  { of: "jobs/[^/]+", may: [...LOCK, "jobs/"], types: ["core/api/locker"] },
-
   {
-    of: "integrations/(telemetry/.*|opentelemetry|prometheus)",
-    may: ["core/errors/", "core/locker/report/events", "jobs/attached-jobs"],
-    types: ["core/(locker|api)/", "jobs/records/job-report"],
-  },
-  {
-    of: "integrations/nestjs/",
-    may: ["core/errors/", "core/options/limits", "config/index", "jobs/(create-jobs|schedule/job-poll)"],
-    types: ["core/(api|options)/locker", "jobs/(jobs|schedule/schedule-options)"],
+    of: "integrations/",
+    may: ["core/errors/", "core/locker/report/events"],
+    types: ["core/(locker|api)/"],
   },
 
   {
     of: "operator/diagnosis/",
-    may: ["core/(api|admin|locker|protocol|errors)/", "jobs/", "config/duration"],
+    may: ["core/(api|admin|locker|protocol|errors)/", "config/duration"],
     types: [BACKEND, "core/options/"],
   },
-  { of: "operator/dashboard/", may: ["core/(api|admin|locker|errors)/", "jobs/", "operator/diagnosis/"] },
+  { of: "operator/dashboard/", may: ["core/(api|admin|locker|errors)/", "operator/diagnosis/"] },
   {
     of: "operator/cli/",
-    may: ["(core|guard|config|jobs|integrations|operator|testing)/", "index", "backends/memory"],
+    may: ["(core|guard|config|integrations|operator|testing)/", "index", "backends/memory"],
     lazily: ["backends/", DRIVERS],
   },
 
@@ -144,7 +126,6 @@ const RULES = [
       "core/errors/",
       "core/protocol/(metadata|owner|time|token)",
       "core/store/(batches|records|session|session-metadata)",
-      "jobs/(records/replica|rules/job-record|rules/job-limits)",
     ],
     types: [BACKEND, "core/store/store", "core/protocol/lock-record"],
   },
@@ -152,14 +133,13 @@ const RULES = [
   {
     of: "index",
     may: ["core/errors/errors", "core/api/create-locker"],
-    types: ["(core|backends|guard|config|jobs)/"],
+    types: ["(core|backends|guard|config)/"],
   },
   {
     of: "adapter",
     may: ["core/protocol/(lock-record|key-queue)", "core/store/", "backends/shared/"],
     types: ["core/protocol/"],
   },
-  { of: "renewal-worker", may: ["core/(locker|protocol|options|errors)/", "config/reopen"] },
 ];
 
 export default { meta: { name: "architecture" }, rules: { imports: { create } } };

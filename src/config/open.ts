@@ -1,5 +1,5 @@
 /** Opens the configured backends, each with its own client. */
-import type { Backend, BackendData } from "../core/store/backend.js";
+import type { Backend } from "../core/store/backend.js";
 import {
   InvalidConfigError,
   InvalidOptionError,
@@ -42,14 +42,8 @@ async function open(settings: BackendSettings, index: number): Promise<OpenedBac
   try {
     const tls = settings.tls && currentTls(settings.tls, settings.tlsFiles);
     const opened = await kind.open({ ...settings, tls }, index);
-    // From these settings, another thread would get an empty memory backend, or perhaps another copy of
-    // SQLite.
-    if (settings.kind === "memory" || settings.kind === "sqlite") return opened;
-
     // Printing a backend must not show the password in its client.
     Object.defineProperty(opened.backend, "client", { enumerable: false });
-    const data: BackendData = { kind: "settings", package: kind.packages[0], client: settings, options: {} };
-    Object.defineProperty(opened.backend, "asData", { value: () => data, enumerable: false });
     return opened;
   } catch (error) {
     throw explained(settings, error);

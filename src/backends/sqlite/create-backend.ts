@@ -39,10 +39,6 @@ export function createSqliteBackend(file: SqliteFile, options: SqliteBackendOpti
     address: addressOf({ server: serverAtPath(file.path), namespace: [table.toLowerCase()] }),
     capabilities,
     client: file,
-    asData:
-      file.driver === undefined
-        ? undefined
-        : () => ({ kind: "sqlite", client: { ...file, open: undefined }, options }),
     open: (deployment) => createSqliteStore({ name, deployment, file, host, synchronous, table }),
   };
 }

@@ -125,7 +125,7 @@ export function descriptorsOf(path: string): readonly number[] {
 }
 
 /** Whether the process has loaded a copy of SQLite besides that of `driver`. True if we can't tell. */
-export function hasOtherCopy(driver: string | undefined): boolean {
+export function hasOtherCopy(driver: string): boolean {
   const libraries = ifAvailable(loadedLibraries);
   if (libraries === undefined) return true;
   return libraries.filter(isSqliteAddon).length > (driver === "node:sqlite" ? 0 : 1);

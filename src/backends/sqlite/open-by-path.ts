@@ -14,10 +14,7 @@ interface Target extends Omit<SqliteFile, "open"> {
 }
 
 /** Throws `INVALID_CONFIG`. */
-export function openByPath(
-  { path, place, driver, isOnlyForLocks }: Target,
-  Database: DatabaseClass,
-): SqliteFile {
+export function openByPath({ path, place, ownDriver }: Target, Database: DatabaseClass): SqliteFile {
   const invalid = (rule: string, why: string): Error =>
     new InvalidConfigError(place, rule, `${formatValue(path)} (${why})`);
   const shared = (why: string): Error =>
@@ -28,11 +25,11 @@ export function openByPath(
 
   // This must come first: even a look at the tables would drop the other driver's locks.
   const acceptedAs = `quorum-lock sqlite:${resolve(path)}`;
-  if (isOnlyForLocks && descriptorsOf(path).length > 0 && hasOtherCopy(driver)) {
+  if (ownDriver !== undefined && descriptorsOf(path).length > 0 && hasOtherCopy(ownDriver)) {
     // If this thread or its parent has accepted the file before, another locker is using it.
     const known = getEnvironmentData(acceptedAs);
     if (typeof known !== "string") throw shared("this process already has it open");
-    return { path: known, open: () => new Database(known), driver, isOnlyForLocks };
+    return { path: known, open: () => new Database(known), ownDriver };
   }
 
   let database: SqliteLike;
@@ -43,10 +40,10 @@ export function openByPath(
   }
 
   try {
-    if (isOnlyForLocks && hasForeignTable(database)) throw shared("it has other tables");
+    if (ownDriver !== undefined && hasForeignTable(database)) throw shared("it has other tables");
     const file = fileOf(database);
     setEnvironmentData(acceptedAs, file.path);
-    return { ...file, driver, isOnlyForLocks };
+    return { ...file, ownDriver };
   } finally {
     database.close();
   }

@@ -119,8 +119,6 @@ export function clientLike(client: ZooKeeperLike): OwnClient {
   return own;
 }
 
-export function credentialsOf(
-  client: ZooKeeperLike,
-): readonly { readonly scheme: string; readonly auth: Buffer }[] {
+function credentialsOf(client: ZooKeeperLike): readonly { readonly scheme: string; readonly auth: Buffer }[] {
   return fieldOf(client, "connectionManager", "credentials") as ReturnType<typeof credentialsOf>;
 }

@@ -22,7 +22,7 @@ export const sqliteKind: Kind = {
     const { openByPath } = await import("../../backends/sqlite/open-by-path.js");
     const driver = await findDriver();
     const file = openByPath(
-      { path, place, driver, isOnlyForLocks: isForCommand !== true },
+      { path, place, ownDriver: isForCommand === true ? undefined : driver },
       await databaseClass(driver),
     );
     const backend = createSqliteBackend(file, given(fields, "name", "table", "synchronous"));
@@ -54,7 +54,7 @@ export async function findDriver(): Promise<string> {
 }
 
 /** Bundlers must ignore these packages, because native addons don't work in a bundle. */
-export async function databaseClass(driver: string): Promise<DatabaseClass> {
+async function databaseClass(driver: string): Promise<DatabaseClass> {
   if (driver === "node:sqlite") return nodeSqlite() as DatabaseClass;
   const loaded: unknown = await import(/* webpackIgnore: true */ /* @vite-ignore */ driver);
   return (loaded as { readonly default: DatabaseClass }).default;

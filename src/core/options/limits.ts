@@ -9,7 +9,6 @@ export const DEFAULTS = {
   restartGuard: "auto",
   tokenRetentionMs: 3_600_000,
   fanOut: "auto",
-  maxBlockMs: 600_000,
   maxRetryDelayMs: 250,
   readinessTimeoutMs: 5_000,
   limit: 10_000,
@@ -27,7 +26,6 @@ export const LIMITS = {
   maxTokenRetentionMs: 31_536_000_000,
   minRetryDelayMs: 10,
   maxRetryDelayMs: 60_000,
-  maxBlockMsLimit: 3_600_000,
   maxKeyBytes: MAX_KEY_BYTES as number,
   maxKeys: MAX_KEYS as number,
   // A waiter asks every backend for every permit.

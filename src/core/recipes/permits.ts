@@ -59,10 +59,7 @@ export class Permits {
     return Object.assign(this.context.hold(acquired, options), { permit });
   }
 
-  /**
-   * Runs `work` while holding the gate. The renewal worker must not keep that, or a blocked process would
-   * hold up others.
-   */
+  /** Runs `work` while holding the gate. */
   async behindGate<T>(
     options: ResolvedAcquire & { readonly caller: "internal" | "permitLine" },
     wait: Wait,

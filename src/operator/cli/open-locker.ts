@@ -41,8 +41,7 @@ export async function withLocker<T>(
     config.backends.map((each) => ({ ...each, isForCommand: true })),
   );
   try {
-    // The command runs in its own process and cannot block this event loop, so no renewal worker is needed.
-    const options = { ...config.options, maxBlockMs: 0, backends, logger };
+    const options = { ...config.options, backends, logger };
     const resolved = withPlaces(config.settings, () => resolveOptions(options));
     const locker = createLocker(options);
     locker.on("warning", (warning) => isAlwaysPrinted(warning) && printError(warning.message));

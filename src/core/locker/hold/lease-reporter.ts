@@ -3,7 +3,8 @@
  * that acquired it.
  */
 import type { AsyncContext } from "../../runtime/async-context.js";
-import type { LossReason, VoteReport } from "../../errors/errors.js";
+import { formatValue, type LossReason, type VoteReport } from "../../errors/errors.js";
+import { blockedText } from "../../errors/messages.js";
 import type { ResolvedAcquire } from "../../options/calls.js";
 import { elapsedMs } from "../../protocol/time.js";
 import { validityMs } from "../../protocol/validity.js";
@@ -19,6 +20,7 @@ import {
 } from "../report/events.js";
 import type { Acquired } from "../vote/outcome.js";
 import type { HoldWarnings } from "./hold-warnings.js";
+import type { LossCause } from "./lease-errors.js";
 import type { LeaseExpiry } from "./lease-expiry.js";
 
 type ReportedLease = Lease & { readonly core: LockerCore; readonly asyncContext: AsyncContext };
@@ -78,11 +80,21 @@ export class LeaseReporter {
     );
   }
 
-  onLost(reason: LossReason, outage: string | undefined): void {
+  onLost(reason: LossReason, { blockedMs, outage }: LossCause): void {
     this.#emit("lost", () =>
       this.event({ reason, heldMs: this.#expiry.heldMs(), ...(outage !== undefined && { outage }) }),
     );
     this.#notifyEnded(reason);
+    if (blockedMs !== undefined) this.#warnOfBlock(blockedMs);
+  }
+
+  /** The holder may never see `LEASE_LOST`: its callback may throw another error, or it may be a leader. */
+  #warnOfBlock(blockedMs: number): void {
+    const { key, core, asyncContext } = this.#lease;
+    if (!core.reporter.isNews("blocked")) return;
+    const { why, remedy } = blockedText(blockedMs, core.clockBounds.maxValidityMs);
+    const message = `lock ${formatValue(key)} was lost: ${why}. ${remedy}`;
+    asyncContext.runInAsyncScope(() => core.reporter.warn({ code: "EVENT_LOOP_BLOCKED", message, key }));
   }
 
   /** The lease has ended as its holder intended, but without a release. */

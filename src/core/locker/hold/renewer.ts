@@ -16,8 +16,7 @@ export interface Extendable {
   readonly validUntil: Instant;
   /** When the lease counts as lost unless it is extended; see `lossInstant`. */
   readonly lossAt: Instant;
-  /** `lateMs` is how long the event loop was blocked. */
-  lose(reason: "expired", lateMs: number): void;
+  lose(reason: "expired"): void;
   /** Runs after any extension in flight. Never rejects. */
   extendOnce(ttlMs: number): Promise<ExtensionOutcome>;
 }
@@ -44,23 +43,21 @@ const MAX_BUCKET_MS = 32;
 const BUCKETS_PER_DELAY = 64;
 
 type Settings = Pick<ResolvedOptions, "clockBounds" | "failoverMs">;
-type OnTick = (now: Instant, lateMs: number) => void;
 
 export class Renewer<Lease extends Extendable = Extendable> {
   readonly #system: System;
   readonly #settings: Settings;
-  readonly #onTick: OnTick | undefined;
   readonly #renewals = new Set<Renewal<Lease>>();
   /** By due time. Leases that share a timer also share their requests. */
   readonly #soon = new Map<number, { readonly timer: Timer; readonly renewals: Set<Renewal<Lease>> }>();
   readonly #inTurn = createLimiter(MAX_UNANSWERED);
   #next: { readonly timer: Timer; readonly at: Instant } | undefined;
+  #blockedMs = 0;
+  #countedUntil = -Infinity;
 
-  /** While there are leases, `onTick` is called every {@link TICK_MS}, with how late that tick is. */
-  constructor(system: System, settings: Settings, onTick?: OnTick) {
+  constructor(system: System, settings: Settings) {
     this.#system = system;
     this.#settings = settings;
-    this.#onTick = onTick;
   }
 
   /** Watches a lease until it is removed, and keeps extending it to `ttlMs` unless that is 0. */
@@ -91,9 +88,25 @@ export class Renewer<Lease extends Extendable = Extendable> {
     return this.#renewals.size;
   }
 
-  /** How overdue the tick is, which shows how long the event loop has been blocked. */
-  lateMs(now: Instant): number {
-    return Math.max(0, elapsedMs(this.#next?.at ?? now, now));
+  /**
+   * The total time for which one of the timers was overdue, because the event loop was blocked or the process
+   * was suspended. It misses the start of each block, up to the first timer that was due.
+   */
+  get blockedMs(): number {
+    return this.#blockedMs;
+  }
+
+  /** Brings {@link Renewer.blockedMs} up to date during a block, before the overdue timers have run. */
+  countBlockedMs(): number {
+    this.#countLateness(Math.min(this.#next?.at ?? Infinity, ...this.#soon.keys()));
+    return this.#blockedMs;
+  }
+
+  #countLateness(dueAt: number): void {
+    const now = this.#system.nowIncludingSuspend();
+    if (now <= dueAt) return;
+    this.#blockedMs += now - Math.max(dueAt, this.#countedUntil);
+    this.#countedUntil = now;
   }
 
   stop(): void {
@@ -110,8 +123,8 @@ export class Renewer<Lease extends Extendable = Extendable> {
   }
 
   #tick(): void {
+    this.countBlockedMs();
     const now = this.#system.nowIncludingSuspend();
-    this.#onTick?.(now, this.lateMs(now));
     this.#clearTimers();
     for (const renewal of this.#renewals) {
       if (renewal.dueAt <= now) this.#onDue(renewal);
@@ -149,6 +162,7 @@ export class Renewer<Lease extends Extendable = Extendable> {
 
     const renewals = new Set([renewal]);
     const timer = this.#system.startTimer("watch", Math.max(0, dueAt - now), () => {
+      this.#countLateness(dueAt);
       this.#soon.delete(dueAt);
       for (const each of renewals) if (each.dueAt === dueAt && this.#renewals.has(each)) this.#onDue(each);
     });
@@ -171,7 +185,7 @@ export class Renewer<Lease extends Extendable = Extendable> {
     const now = this.#system.nowIncludingSuspend();
     if (now >= renewal.lease.lossAt) {
       this.remove(renewal);
-      return renewal.lease.lose("expired", this.lateMs(now));
+      return renewal.lease.lose("expired");
     }
     const isWatched = renewal.ttlMs === 0 || renewal.extending;
     renewal.extending = true;

@@ -52,9 +52,6 @@ export interface QuorumConfig extends QuorumRule {
   readonly twins: EndpointSet;
 }
 
-/** What the renewal worker takes over from the main thread. It learns newer memberships from the backends. */
-export type InheritedConfig = Pick<QuorumConfig, "membership" | "listMajority">;
-
 export class MembershipView {
   quorumConfig: QuorumConfig;
   /**
@@ -86,8 +83,8 @@ export class MembershipView {
   listMismatch: readonly number[] | undefined;
   /** Recorded instead of thrown, because a bug in this library must not crash the application. */
   brokenInvariant: string | undefined;
-  #listMajority: number;
   #view: View;
+  readonly #listMajority: number;
   readonly #ownQuorum: number;
   readonly #holdsLease: () => boolean;
   readonly #onBroken: ((invariant: string) => void) | undefined;
@@ -139,16 +136,6 @@ export class MembershipView {
   /** Records that a request to the endpoint has failed. */
   failed(index: number): void {
     if (!this.#endpoint(index).hasFailed) this.#observe(index, "failed");
-  }
-
-  /**
-   * Makes the renewal worker count as the main thread does. It must not extend leases in another deployment
-   * than the one that granted them. And if it can only open part of the list, a majority of that part isn't
-   * enough.
-   */
-  inherit({ membership, listMajority }: InheritedConfig): void {
-    this.#listMajority = listMajority;
-    this.#publish({ ...this.#view, membership, isPinned: membership !== undefined });
   }
 
   #observe(index: number, event: Reply | "failed"): void {

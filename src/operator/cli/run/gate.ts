@@ -11,7 +11,7 @@ import { once } from "node:events";
 import { existsSync } from "node:fs";
 import type { Writable } from "node:stream";
 import { fileURLToPath } from "node:url";
-import { helperEnvironment } from "../../../core/locker/renewal-worker/helper-environment.js";
+import { helperEnvironment } from "./helper-environment.js";
 import { CommandLineError, EXIT, signalExitCode } from "../exit-codes.js";
 import { send } from "./process-group.js";
 

@@ -3,7 +3,7 @@ import { spawn, type ChildProcess } from "node:child_process";
 import { createInterface } from "node:readline";
 import { setTimeout as delay } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
-import { helperEnvironment } from "../../../core/locker/renewal-worker/helper-environment.js";
+import { helperEnvironment } from "./helper-environment.js";
 import type { EndingInstants } from "./kill-deadlines.js";
 import type { ProcessGroup } from "./process-group.js";
 

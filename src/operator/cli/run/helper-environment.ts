@@ -1,4 +1,4 @@
-/** The environment for our own helper threads and processes. */
+/** The environment for our own helper processes. */
 
 /**
  * The flags with which Yarn Plug'n'Play loads `.pnp.cjs` and `.pnp.loader.mjs`. Yarn quotes a path with
