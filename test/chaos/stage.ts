@@ -66,7 +66,7 @@ const LONG = { ttlMs: { min: MAX_VALIDITY_MS, max: MAX_VALIDITY_MS }, holdMs: 1_
 const IDLE_MS = 30;
 const WAIT_MS = 5_000;
 /** For phases that change the membership. */
-const MOVING = {
+export const MOVING = {
   ttlMs: { min: 1_500, max: 3_000 },
   holdMs: 100,
   idleMs: 300,

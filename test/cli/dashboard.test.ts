@@ -11,7 +11,7 @@ test("only a request with the token, from the dashboard's own origin, gets the p
 }) => {
   const backend = `sqlite:${join(folder, "locks.db")}`;
   const host = await startHost([backend], "web-1");
-  await createJobs(host).schedule("report", () => undefined);
+  await host.acquire("report", { keepAlive: true });
   const { url } = await startDashboard(cli, ["--backend", backend]);
   await pageWith(url, "report");
 

@@ -7,7 +7,7 @@ import type { ServerName } from "../../../scripts/servers.mjs";
 import { nightlyServers } from "../../../scripts/servers/recipes.mjs";
 import type { Backend } from "../../../src/core/store/backend.js";
 import { KINDS } from "../../../src/config/kinds.js";
-import type { Expiries, RecordKind } from "../../conformance/expiries.js";
+import type { Expiries } from "../../conformance/expiries.js";
 import type { Kit } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import type { RunningServer } from "../../tools/servers/running-server.js";
@@ -58,7 +58,7 @@ export interface Store {
    * For the comparison with the model. Missing if the tests can't see when the server will delete a record.
    */
   readonly expiries?: Omit<Expiries, "leftMs"> & {
-    leftMs(address: Address, kind: RecordKind, name: string): ReturnType<Expiries["leftMs"]>;
+    leftMs(address: Address, key: string): ReturnType<Expiries["leftMs"]>;
   };
   /** True if a restart starts a quarantine although the server has kept its data. */
   readonly distrustsRestarts?: true;

@@ -1,6 +1,5 @@
 /** An idle locker closes its spare connections to every kind of server. */
 import { connect, createServer, type AddressInfo, type Socket } from "node:net";
-import { expect } from "vitest";
 import { test } from "../../../tools/kit.js";
 import { describeWithServer } from "../../../tools/servers/needs.js";
 import { waitUntil } from "../../../tools/servers/wait-until.js";

@@ -100,7 +100,7 @@ function itKeepsMetadata(setup: Setup): void {
   test("keeps a change of the metadata record", async ({ cutAfter }) => {
     const { restarted } = await cutAfter(setup, (session) => session.updateMembership({ ballot: 7n }));
 
-    expect((await restarted.status()).ballot).toBe(7n);
+    expect((await restarted.updateMembership({ ballot: 1n })).ballot).toBe(7n);
   });
 }
 
