@@ -1,8 +1,8 @@
 /** Checks fencing tokens for a resource in this process's memory. */
 import { StaleTokenError } from "../core/errors/errors.js";
-import { checkLease, checkLeases, type LeaseLike, type MarkStore, type MultiLeaseLike } from "./lease.js";
+import { checkLeases, type LeaseLike, type MultiLeaseLike } from "./lease.js";
 
-export type { CheckedLease, LeaseLike, MarkStore, MultiLeaseLike } from "./lease.js";
+export type { CheckedLease, LeaseLike, MultiLeaseLike } from "./lease.js";
 
 /** Protects one resource in this process; see {@link memoryGuard}. */
 export interface MemoryGuard {
@@ -16,15 +16,6 @@ export interface MemoryGuard {
    * @throws StaleTokenError, InvalidKeyError, InvalidOptionError
    */
   check(lease: LeaseLike | MultiLeaseLike): void;
-  /** The same marks, for `httpGuard`. */
-  readonly marks: MemoryMarks;
-}
-
-/** The marks of a {@link MemoryGuard}. */
-export interface MemoryMarks extends MarkStore {
-  advance(lease: LeaseLike): number;
-  /** The highest token that has passed for the key, or undefined if none has. */
-  highest(key: string): number | undefined;
 }
 
 /**
@@ -47,16 +38,13 @@ export interface MemoryMarks extends MarkStore {
 export function memoryGuard(): MemoryGuard {
   const marks = new Map<string, number>();
 
-  function advance(lease: LeaseLike): number {
-    const { key, token } = checkLease(lease);
-    const highest = marks.get(key);
-    if (highest !== undefined && token < highest) throw new StaleTokenError(key, { token, highest });
-    marks.set(key, token);
-    return token;
-  }
-
   return {
-    check: (lease) => checkLeases(lease).forEach(advance),
-    marks: { advance, highest: (key) => marks.get(key) },
+    check(lease) {
+      for (const { key, token } of checkLeases(lease)) {
+        const highest = marks.get(key);
+        if (highest !== undefined && token < highest) throw new StaleTokenError(key, { token, highest });
+        marks.set(key, token);
+      }
+    },
   };
 }

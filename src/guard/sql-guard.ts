@@ -7,7 +7,7 @@ import {
   rejectUnknownOptions,
   tableParts,
 } from "../core/errors/validate.js";
-import { checkLease, checkLeases, type LeaseLike, type MarkStore, type MultiLeaseLike } from "./lease.js";
+import { checkLease, checkLeases, type LeaseLike, type MultiLeaseLike } from "./lease.js";
 import { refuseNesting } from "./nesting.js";
 import type { FoundTable } from "./query-result.js";
 import {
@@ -52,8 +52,6 @@ export interface SqlGuard<Tx> {
    * should always qualify it.
    */
   createTable(): Promise<void>;
-  /** The same marks, for `httpGuard`. */
-  readonly marks: MarkStore;
 }
 
 /** Says where a SQL guard stores its marks. */
@@ -107,7 +105,6 @@ export interface SqlSettings {
 
 /** The caller's database. @internal */
 export interface SqlDatabase<Tx> extends TransactionPool<Tx> {
-  readonly marks: MarkStore;
   /** The quoted name of the table of marks. */
   readonly table: string;
   /** Looks for a table with that name in every schema or database, and prefers our own. */
@@ -131,8 +128,6 @@ export function sqlGuard<Tx>(database: SqlDatabase<Tx>, settings: SqlSettings): 
   }
 
   return {
-    marks: database.marks,
-
     async transaction(lease, callback) {
       const call = `${settings.call}.transaction`;
       await refuseNesting(call);
