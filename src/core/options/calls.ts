@@ -65,6 +65,25 @@ export interface WithLockOptions extends CallbackOptions {
    * `UNAWAITED_WORK`.
    */
   readonly reentrant?: boolean | undefined;
+  /**
+   * Keeps the key locked for at least this many milliseconds from the start of the callback, up to one day,
+   * like ShedLock's `lockAtLeastFor`. That holds even if the callback throws or releases its lease, or if the
+   * process exits. The call doesn't wait for that time to pass. It can't be combined with `reentrant`.
+   * Default 0.
+   *
+   * For a cron job, use `tryWithLock`: `withLock` would wait for the hold to end, and run the job again. See
+   * `docs/locking/cron-jobs.md`.
+   *
+   * @example
+   * ```ts
+   * import type { Locker } from "quorum-lock";
+   *
+   * declare const locker: Locker;
+   *
+   * await locker.tryWithLock("hourly-report", { minHoldMs: 300_000 }, () => console.log("reporting"));
+   * ```
+   */
+  readonly minHoldMs?: number | undefined;
 }
 
 /** Options for `close`. */
@@ -118,6 +137,7 @@ export interface ResolvedCallback extends ResolvedAcquire {
 /** {@link WithLockOptions} after validation, with defaults applied. */
 export interface ResolvedWithLock extends ResolvedCallback {
   readonly reentrant: boolean;
+  readonly minHoldMs: number;
 }
 
 /** In other libraries, `timeoutMs` may limit the wait or the work, so its error explains both of ours. */
@@ -198,15 +218,19 @@ export function resolveCallback(options: CallbackOptions, locker: ResolvedOption
 const WITH_LOCK_OPTIONS = optionNames<WithLockOptions>({
   ...ACQUIRE_NAMES,
   reentrant: true,
+  minHoldMs: true,
   callbackTimeoutMs: true,
 });
 
 /** Checks the options of one `withLock`. Throws `INVALID_OPTION`. */
 export function resolveWithLock(options: WithLockOptions, locker: ResolvedOptions): ResolvedWithLock {
   rejectUnknownLockOptions(options, WITH_LOCK_OPTIONS, "the withLock options");
-  const { reentrant = false, ...callback } = options;
+  const { reentrant = false, minHoldMs = 0, ...callback } = options;
   if (typeof reentrant !== "boolean") throw new InvalidOptionError("reentrant", "true or false", reentrant);
-  return { ...resolveCallback(callback, locker), reentrant };
+  checkInteger("minHoldMs", minHoldMs, { min: 0, max: LIMITS.maxTtlMs });
+  if (minHoldMs > 0 && reentrant)
+    throw new InvalidOptionError("minHoldMs", "omitted in a reentrant call", minHoldMs);
+  return { ...resolveCallback(callback, locker), reentrant, minHoldMs };
 }
 
 /** {@link ListOptions} after validation, with defaults applied. */

@@ -253,6 +253,23 @@ export function releaseKey(
 }
 
 /**
+ * A release that takes effect later: the lock ends after `ttlMs`, unless it would end sooner anyway. As with
+ * any release, the owner has stopped relying on the lock, and must not cut off its successor's.
+ */
+export function shortenKey(
+  record: LockRecord | undefined,
+  { owner, ttlMs }: { readonly owner: string; readonly ttlMs: number },
+  context: RecordContext,
+): Step<"released" | "not-owner"> {
+  const { lock, counter, queue } = withoutExpired(record, context.now);
+  if (lock === undefined || lock.owner !== owner) return { answer: "not-owner", next: undefined };
+
+  const shorter: StoredLock = { ...lock, expiresAt: context.now.atMostMs + ttlMs };
+  if (shorter.expiresAt >= lock.expiresAt) return { answer: "released", next: undefined };
+  return { answer: "released", next: written({ lock: shorter, counter, queue }, context) };
+}
+
+/**
  * Removes the lock, regardless of its owner. The counter stays, so the next holder still gets a higher token.
  */
 export function forceReleaseKey(record: LockRecord | undefined, context: RecordContext): Step<boolean> {

@@ -64,6 +64,15 @@ export const expiryCases: readonly ConformanceCase[] = casesOnStage([], {
       `it lasts for another ${String(lock?.remainingMs)} ms`,
     );
   },
+  async "a lock that its owner shortens lasts for the new TTL, and keeps its counter"(stage, context) {
+    const { session, key, shortMs: ttlMs } = stage;
+    const fence = await stage.grant(ALICE);
+    const begin = async (): Promise<void> =>
+      checkSame("the reply", await session.shorten(key, ALICE, ttlMs), "released");
+    const gone = async (): Promise<boolean> => (await stage.inspect()).lock === undefined;
+    await endsAfter(context, { ttlMs, begin, gone });
+    await stage.shows({ counter: fence });
+  },
   async "an extended lock expires after the TTL of the extension"(stage, context) {
     const ttlMs = stage.shortMs;
     const inTime = stage.within(ttlMs);

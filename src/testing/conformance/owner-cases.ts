@@ -43,6 +43,12 @@ export const ownerCases: readonly ConformanceCase[] = casesOnStage([], {
     await stage.outlive(stage.shortMs);
     checkSame("the reply to another", (await stage.acquire(BOB)).kind, "held");
   },
+  async "another owner can't shorten a lock"(stage) {
+    await stage.grant(ALICE);
+    checkSame("the reply", await stage.session.shorten(stage.key, BOB, stage.shortMs), "not-owner");
+    await stage.outlive(stage.shortMs);
+    await stage.shows({ owner: ALICE });
+  },
   async "an extend of another owner's lock is rejected and changes nothing, even if it may heal"(stage) {
     const inTime = stage.within(stage.shortMs);
     const fence = await stage.grant(ALICE, { ttlMs: stage.shortMs });
