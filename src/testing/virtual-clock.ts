@@ -18,8 +18,6 @@ export class VirtualTimeError extends Error {
 
 /** The simulated world, as one process or backend sees it. */
 export interface World {
-  /** True outside of `advance` and `until`. */
-  readonly isStopped: () => boolean;
   trueMs(): number;
   plan(atMs: number, run: () => void): Happening;
   /** Reports activity, so that time does not advance yet. */

@@ -72,7 +72,6 @@ export function createProcess(world: World, options: VirtualClockOptions): Virtu
       const { next } = timer as ProcessTimer;
       if (next !== undefined) next.run = undefined;
     },
-    isStopped: world.isStopped,
     suspend: (ms) => pauses.suspend(ms),
     stall: (ms) => pauses.stall(ms),
     jumpWall,

@@ -75,7 +75,6 @@ export function createVirtualTime(options: VirtualTimeOptions): VirtualTime {
     trueMs: () => line.nowMs,
     plan: (atMs, run) => line.queue.plan(atMs, run),
     touch: () => line.touch(),
-    isStopped: () => !line.isRunning,
     random: seededRandom(Math.floor(seeds() * 2 ** 32)),
   });
   const world = freshWorld();
@@ -111,10 +110,6 @@ class TimeLine {
 
   constructor(drain: () => Promise<void> = () => this.#quiet(QUIET_TURNS)) {
     this.#drain = drain;
-  }
-
-  get isRunning(): boolean {
-    return this.#isRunning;
   }
 
   touch(): void {

@@ -9,7 +9,7 @@ import { Sentinels, usesSentinels } from "./sentinels.js";
 
 export type RedisConnection = Pick<
   KeptConnection<RedisLike>,
-  "current" | "now" | "soon" | "connect" | "disconnectIfIdle" | "state" | "close"
+  "current" | "now" | "soon" | "connect" | "state" | "close"
 >;
 
 /** Connects at once, and reconnects after every loss. `onOpen` is called for each new connection. */

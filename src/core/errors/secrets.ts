@@ -39,7 +39,7 @@ export function sentenceWithoutPasswords(text: string): string {
   return text.includes("://") ? text.replace(URL_IN_TEXT, withoutPasswords) : text;
 }
 
-/** Hides the credentials in third-party text, such as a job's error. */
+/** Hides the credentials in third-party text, such as a callback's error. */
 export function textWithoutPasswords(text: string): string {
   return [NAMED, TOKEN, AUTHORIZATION].reduce(
     (redacted, secret) => redacted.replace(secret, "$1***"),

@@ -37,10 +37,9 @@ export function checkInteger(
   option: OptionName,
   value: number,
   range: { readonly min: number; readonly max: number },
-  maxWhy = "",
 ): number {
   if (!Number.isInteger(value) || value < range.min || value > range.max) {
-    throw new InvalidOptionError(option, `a whole number from ${range.min} to ${range.max}${maxWhy}`, value);
+    throw new InvalidOptionError(option, `a whole number from ${range.min} to ${range.max}`, value);
   }
   return value;
 }

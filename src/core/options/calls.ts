@@ -123,10 +123,6 @@ export interface ResolvedAcquire {
   readonly keepAlive: boolean;
   readonly ownerSuffix: string;
   readonly caller: CallerName;
-  /**
-   * Aborts the wait like `signal`, but is cheaper: creating an AbortController costs a fifth of a request.
-   */
-  readonly until?: { interrupted(): boolean; listen(listener: () => void): () => void };
 }
 
 /** {@link CallbackOptions} after validation, with defaults applied. */

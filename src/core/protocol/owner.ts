@@ -65,7 +65,7 @@ export function longestExtensionMs(owner: string, maxValidityMs: number): number
 }
 
 /** The label in an owner string or an {@link ownerSuffix} that this process has made. */
-export function ownLabelOf(owner: string): string {
+function ownLabelOf(owner: string): string {
   return decodeURIComponent(owner.slice(owner.indexOf(SEPARATOR) + 1));
 }
 

@@ -89,8 +89,6 @@ export interface System {
   readonly turn?: Turn;
   /** Absent in virtual time, where no process exits by itself. @internal */
   readonly refs?: Refs;
-  /** Only for virtual time: true while nothing is advancing it, so that no timer can fire. */
-  isStopped?(): boolean;
 }
 
 /** A reading of a backend's clock, which may be coarse. The exact value lies between the two bounds. */

@@ -9,11 +9,6 @@ export interface Connectivity {
   /** Starts a dial, unless there is a connection or one is being opened. */
   connect(): void;
   /**
-   * Closes the connections that have had no request for ten seconds, so that the server can sleep. The next
-   * request dials.
-   */
-  disconnectIfIdle?(): void;
-  /**
    * Stops this store from keeping the process alive, which it otherwise does until it is closed. A locker
    * calls this once, and then keeps the process alive for as long as it needs the store.
    */
@@ -59,7 +54,6 @@ export type ConnectionState =
 export function withCommitsInDelay(connectivity: Connectivity): Connectivity {
   return {
     connect: () => connectivity.connect(),
-    disconnectIfIdle: () => connectivity.disconnectIfIdle?.(),
     unref: () => connectivity.unref?.(),
     state() {
       const state = connectivity.state();

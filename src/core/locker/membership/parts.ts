@@ -2,7 +2,6 @@
 import type { ResolvedOptions } from "../../options/locker.js";
 import type { System } from "../../protocol/time.js";
 import type { ClockBounds } from "../../protocol/validity.js";
-import type { ClockWatch } from "../endpoint/clock-watch.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
 import type { Reporter } from "../report/reporter.js";
 import type { Drain } from "../time/drain.js";
@@ -30,7 +29,6 @@ export interface LockerParts {
   readonly retryWindowMs: number;
   readonly system: System;
   readonly reporter: Reporter;
-  readonly clockWatch: ClockWatch;
   /** True if a person is probably watching this process. */
   readonly isOnTerminal: boolean;
 }

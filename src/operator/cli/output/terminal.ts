@@ -12,7 +12,7 @@ import { EXIT } from "../exit-codes.js";
 import { printable } from "../../diagnosis/text.js";
 
 /** The width to assume if the terminal reports 0. */
-export const COLUMNS = 80;
+const COLUMNS = 80;
 
 const STDIN = 0;
 const STDOUT = 1;
