@@ -10,7 +10,7 @@ const OPERATOR_COMMANDS = [
   "release other --force --yes",
   "raise-token other --at-least 5",
 ];
-const RUN = "run --key nightly --wait 0";
+const RUN = "run --key nightly --min-hold 10m --wait 0";
 
 await describeWithServer("redis-7", "with backends down", (server) => {
   const { servers, backends } = useDeployment(server);
@@ -26,16 +26,19 @@ await describeWithServer("redis-7", "with backends down", (server) => {
     return { command, code, stderr: running.stderr().replace(/^quorum-lock: waiting to connect .*\n/gm, "") };
   }
 
-  test("the operator's commands warn about one", async ({ cli }) => {
+  test("the operator's commands warn about one, and a skipped run stays silent", async ({ cli }) => {
+    expect((await finish(cli, RUN)).code).toBe(0);
     await servers[2]?.kill();
 
     // One at a time: with no backend to spare, a process that is starved of CPU would lose its quorum.
-    const results = [];
-    for (const command of OPERATOR_COMMANDS) results.push(await finish(cli, command));
+    const skipped = await finish(cli, RUN);
+    const others = [];
+    for (const command of OPERATOR_COMMANDS) others.push(await finish(cli, command));
 
+    expect(skipped).toMatchObject({ code: 0, stderr: "" });
     const warning =
       /^quorum-lock: warning: c is unavailable \(2 of 3 voting, 2 needed\): c: .*ECONNREFUSED.*\n$/;
-    expect(results).toEqual(
+    expect(others).toEqual(
       OPERATOR_COMMANDS.map((command) => ({ command, code: 0, stderr: expect.stringMatching(warning) })),
     );
   });

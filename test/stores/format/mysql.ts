@@ -1,5 +1,5 @@
 import mysql2 from "mysql2/promise";
-import { mysqlMarks, mysqlMarksSchema } from "../../../src/guard/mysql.js";
+import { mysqlGuard, mysqlMarksSchema } from "../../../src/guard/mysql.js";
 import { mapValues, type Data, type OpenRaw, type Table } from "../every/sample.js";
 
 /** Without the display width that MariaDB adds to a type. Only MariaDB quotes an empty default. */
@@ -44,7 +44,7 @@ export const openRaw: OpenRaw<Table> = async ({ url }, after) => {
     },
     guard: {
       setUp: () => pool.query(mysqlMarksSchema()),
-      pass: async (lease) => mysqlMarks(pool).advance(lease),
+      pass: (lease) => mysqlGuard(pool).transaction(lease, () => undefined),
     },
   };
 };

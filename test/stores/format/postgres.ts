@@ -1,5 +1,5 @@
 import pg from "pg";
-import { postgresMarks, postgresMarksSchema } from "../../../src/guard/postgres.js";
+import { postgresGuard, postgresMarksSchema } from "../../../src/guard/postgres.js";
 import type { Data, OpenRaw, Table } from "../every/sample.js";
 
 const ORIGIN = "SELECT system_identifier || '.00000001' AS origin FROM pg_control_system()";
@@ -39,7 +39,7 @@ export const openRaw: OpenRaw<Table> = async ({ url }, after) => {
     },
     guard: {
       setUp: () => pool.query(postgresMarksSchema()),
-      pass: async (lease) => postgresMarks(pool).advance(lease),
+      pass: (lease) => postgresGuard(pool).transaction(lease, () => undefined),
     },
   };
 };

@@ -2,7 +2,7 @@
 import pg from "pg";
 import { afterAll, beforeAll, expect } from "vitest";
 import { postgres, postgresLocksSchema } from "../../../src/backends/postgres.js";
-import { checkPostgresToken, postgresMarks, postgresMarksSchema } from "../../../src/guard/postgres.js";
+import { checkPostgresToken, postgresGuard, postgresMarksSchema } from "../../../src/guard/postgres.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import type { RunningServer } from "../../tools/servers/running-server.js";
 import { startPostgres } from "../../tools/servers/start-sql.js";
@@ -92,11 +92,11 @@ await describeWithServer("pgbouncer", "whatever the search_path", () => {
       outcomes.push(lease !== undefined);
     }
     expect(outcomes).toEqual([true, false, false]);
-    const [first, second, third] = pools.map((each) => postgresMarks(each));
+    const [first, second, third] = pools.map((each) => postgresGuard(each));
     await pools[1]?.query(postgresMarksSchema());
-    await first?.advance({ key: "k", token: 34 });
-    await expect(second?.advance({ key: "k", token: 33 })).rejects.toMatchObject({ highest: 34 });
-    await expect(third?.advance({ key: "k", token: 33 })).rejects.toMatchObject({ highest: 34 });
+    await first?.query({ key: "k", token: 34 }, "SELECT 1");
+    await expect(second?.query({ key: "k", token: 33 }, "SELECT 1")).rejects.toMatchObject({ highest: 34 });
+    await expect(third?.query({ key: "k", token: 33 }, "SELECT 1")).rejects.toMatchObject({ highest: 34 });
   });
 
   test("the option table can name another schema", async ({ pool, locker, admin }) => {
