@@ -10,7 +10,7 @@ const OPERATOR_COMMANDS = [
   "release other --force --yes",
   "raise-token other --at-least 5",
 ];
-const RUN = "run --key nightly --min-hold 10m --wait 0";
+const RUN = "run --key nightly --min-hold 10m";
 
 await describeWithServer("redis-7", "with backends down", (server) => {
   const { servers, backends } = useDeployment(server);
