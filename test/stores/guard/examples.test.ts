@@ -51,8 +51,8 @@ await client.set("{7}:balance", 100);
 const server = createBank({
   ...kv,
   async set(lease, key, balance) {
-    // A newer holder writes after the first check.
-    if (balance === "3") await kv.marks.advance({ key: "7", token: 30 });
+    // A newer holder takes over just before the write.
+    if (balance === "3") await kv.fenceReads({ key: "7", token: 30 });
     await kv.set(lease, key, balance);
   },
 });

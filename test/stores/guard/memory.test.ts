@@ -42,7 +42,8 @@ test("guards every key of a lease on several", () => {
   const guard = memoryGuard();
   const both = { tokens: new Map(Object.entries({ a: 5, b: 7 })) };
   guard.check(both);
-  expect([guard.marks.highest("a"), guard.marks.highest("b")]).toEqual([5, 7]);
+  expect(() => guard.check({ key: "a", token: 4 })).toThrow(expect.objectContaining({ highest: 5 }));
+  expect(() => guard.check({ key: "b", token: 6 })).toThrow(expect.objectContaining({ highest: 7 }));
 
   guard.check({ key: "b", token: 8 });
   expect(() => guard.check(both)).toThrow(expect.objectContaining({ code: "STALE_TOKEN", key: "b" }));
@@ -52,7 +53,7 @@ test("accepts a token in every form that a driver returns, and never rounds one"
   const guard = memoryGuard();
   for (const token of [9_007_199_254_740_988, 9_007_199_254_740_989n, "9007199254740990"]) {
     guard.check({ key: "k", token });
-    expect(String(guard.marks.highest("k"))).toBe(String(token));
+    expect(() => guard.check({ key: "k", token: 1 })).toThrow(`has seen token ${token}`);
   }
   expect(() => guard.check({ key: "k", token: "9007199254740989" })).toThrow(/stale/);
   for (const token of [2n ** 53n + 1n, "9007199254740993", 2 ** 53, "1e3", "", " 1", "0x10", -1, 1.5]) {

@@ -3,7 +3,7 @@ import callbackMysql from "mysql2";
 import oldestMysql from "mysql2-3.0";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { NoTransactionError } from "../../../src/core/errors/errors.js";
-import { checkMysqlToken, mysqlMarks, mysqlMarksSchema } from "../../../src/guard/mysql.js";
+import { checkMysqlToken, mysqlGuard, mysqlMarksSchema } from "../../../src/guard/mysql.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import type { RunningServer } from "../../tools/servers/running-server.js";
 import { isMariadb, startMysql, type MysqlServerName } from "../../tools/servers/start-sql.js";
@@ -43,12 +43,11 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
       return connection;
     }
 
-    const { markOf } = testSqlGuard<mysql.Connection>({
+    const { markOf, inTransaction } = testSqlGuard<mysql.Connection>({
       name: "checkMysqlToken",
       levels: LEVELS,
       holderWrites: 120,
       guard: checkMysqlToken,
-      marks: () => mysqlMarks(pool),
       connect,
       oddConnections: async () => {
         const connection = await connect({ charset: "latin1_swedish_ci" });
@@ -124,7 +123,7 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
       await pool.query(mysqlMarksSchema({ table: "odd_marks" }));
       await pool.query(`INSERT INTO odd_marks (k, token) VALUES ('k', ${2n ** 62n})`);
       await expect(
-        mysqlMarks(pool, { table: "odd_marks" }).advance({ key: "k", token: 1 }),
+        mysqlGuard(pool, { table: "odd_marks" }).query({ key: "k", token: 1 }, "DO 1"),
       ).rejects.toMatchObject({
         code: "MARK_CORRUPT",
       });
@@ -142,7 +141,7 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
         );
 
         await expect(checkMysqlToken(connection, { key, token: 1 })).rejects.toThrow(NoTransactionError);
-        await mysqlMarks(ownPool).advance({ key, token: 3 });
+        await mysqlGuard(ownPool).query({ key, token: 3 }, "DO 1");
         for (const tx of [connection, connection.promise()]) {
           await connection.promise().query("START TRANSACTION");
           await checkMysqlToken(tx, { key, token: 3 });
@@ -158,9 +157,9 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
     test.for([{ nestTables: true }, { typeCast: false }, { charset: "binary" }])(
       "recognizes a stale token with %j",
       async (options) => {
-        const marks = mysqlMarks(await connect(options));
-        await marks.advance({ key: "settings", token: 2 });
-        await expect(marks.advance({ key: "settings", token: 1 })).rejects.toMatchObject({
+        const connection = await connect(options);
+        await inTransaction({ key: "settings", token: 2 }, connection);
+        await expect(inTransaction({ key: "settings", token: 1 }, connection)).rejects.toMatchObject({
           code: "STALE_TOKEN",
           highest: 2,
         });
@@ -172,7 +171,7 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
       async () => {
         const older = await connect();
         const lease = { key: "snapshot", token: 1 };
-        await mysqlMarks(pool).advance(lease);
+        await inTransaction(lease);
         await older.query("SET SESSION innodb_snapshot_isolation = ON");
         const afterRead = async (meanwhile?: () => unknown): Promise<unknown> => {
           await older.query("START TRANSACTION");
@@ -181,7 +180,7 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
           return settled(checkMysqlToken(older, lease).finally(() => older.query("ROLLBACK")));
         };
 
-        expect(await afterRead(() => mysqlMarks(pool).advance({ ...lease, token: 2 }))).toMatchObject({
+        expect(await afterRead(() => inTransaction({ ...lease, token: 2 }))).toMatchObject({
           errno: 1020,
           message: expect.stringContaining("Record has changed since last read"),
         });

@@ -4,12 +4,10 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { NoTransactionError, StaleTokenError } from "../../../src/core/errors/errors.js";
 import {
   checkPostgresToken,
-  postgresMarks,
+  postgresGuard,
   postgresMarksSchema,
   type CheckedLease,
 } from "../../../src/guard/postgres.js";
-import { httpGuard } from "../../../src/guard/http.js";
-import { memoryGuard } from "../../../src/guard/memory.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import type { RunningServer } from "../../tools/servers/running-server.js";
 import { startPostgres } from "../../tools/servers/start-sql.js";
@@ -56,7 +54,6 @@ await describeWithServer("postgres", "checkPostgresToken", () => {
     levels: LEVELS,
     holderWrites: 80,
     guard: checkPostgresToken,
-    marks: () => postgresMarks(pool),
     connect,
     oddConnections: async () => {
       const client = await connect();
@@ -166,7 +163,6 @@ await describeWithServer("postgres", "checkPostgresToken", () => {
       await expect(newer.query("SELECT 1")).rejects.toMatchObject({ code: IN_FAILED_TRANSACTION });
       await newer.query("COMMIT");
       expect((await newer.query("SELECT to_regclass('left_over') AS t")).rows).toEqual([{ t: null }]);
-      await expect(postgresMarks(pool, options).advance({ key, token: 3 })).rejects.toMatchObject(blocked);
 
       const retry = inTransaction({ key, token: 3 }, newer);
       await waiting(newer);
@@ -197,23 +193,17 @@ await describeWithServer("postgres", "checkPostgresToken", () => {
     });
   });
 
-  test("postgresMarks and checkPostgresToken share their marks", async () => {
-    const marks = postgresMarks(pool);
-    await marks.advance({ key: "store", token: 34 });
-    await expect(inTransaction({ key: "store", token: 33 })).rejects.toMatchObject({ highest: 34 });
-    await inTransaction({ key: "store", token: 35 });
-    await expect(Promise.resolve(marks.advance({ key: "store", token: 34 }))).rejects.toMatchObject({
-      highest: 35,
-    });
-    await marks.advance({ key: "store", token: 2 ** 53 - 3 });
+  test("stores a token near the limit exactly, and refuses a table that isn't a name", async () => {
+    await inTransaction({ key: "store", token: 2 ** 53 - 3 });
     expect(await markOf("store")).toBe(2 ** 53 - 3);
-    expect(() => postgresMarks(pool, { table: "a b" })).toThrow(/\{ table \}\) must be a name/);
+    expect(() => postgresMarksSchema({ table: "a b" })).toThrow(/\{ table \}\) must be a name/);
   });
 
   describe("the test with eight holders notices a guard that", () => {
     const broken: Readonly<Record<string, (client: pg.Client, lease: CheckedLease) => Promise<void>>> = {
       "checks nothing": async () => undefined,
-      "checks outside the transaction": async (_, lease) => void (await postgresMarks(pool).advance(lease)),
+      "checks outside the transaction": async (_, lease) =>
+        void (await postgresGuard(pool).query(lease, "SELECT 1")),
       "reads first and writes the mark then": async (client, lease) => {
         const { key, token } = lease;
         const { rows } = await client.query("SELECT token FROM quorum_lock_marks WHERE key = $1", [
@@ -266,8 +256,6 @@ await describeWithServer("postgres", "checkPostgresToken", () => {
 const MISTAKES: Readonly<Record<string, () => unknown>> = {
   "a misspelt table": () => postgresMarksSchema({ tabel: "locks.marks" } as object),
   "a missing lease": () => checkPostgresToken({ query: async () => undefined }, undefined as never),
-  "a misspelt key of the resource": () =>
-    httpGuard({ marks: memoryGuard().marks, keyof: () => "k" } as never),
 };
 test.each(Object.entries(MISTAKES))("%s is refused, not passed over", async (_, call) => {
   await expect((async () => call())()).rejects.toMatchObject({ code: "INVALID_OPTION" });

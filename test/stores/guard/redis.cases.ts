@@ -156,7 +156,7 @@ export async function describeRedisGuards(name: ServerName, { writesPerHolder = 
         expect(await redisGuard(own).get(newer, key)).toBe("100");
         await expect(redisGuard(own).set(older, key, 110)).rejects.toMatchObject(rejection);
         await expect(redisGuard(own).get(older, key)).rejects.toMatchObject(rejection);
-        await expect(redisGuard(own).marks.advance(older)).rejects.toMatchObject(rejection);
+        await expect(redisGuard(own).fenceReads(older)).rejects.toMatchObject(rejection);
 
         await redisGuard(own).set(newer, key, Buffer.from("120"), { expireMs: 60_000 });
         const add = "return redis.call('INCRBY', KEYS[1], ARGV[1])";
@@ -202,7 +202,7 @@ export async function describeRedisGuards(name: ServerName, { writesPerHolder = 
       expect(await client.pttl(redisMarkKey("lives"))).toBeLessThanOrEqual(5_000);
       await redisGuard(client, { retentionMs: 5_000 }).get({ key: "read", token: 1 }, "data");
       expect(await client.pttl(redisMarkKey("read"))).toBeLessThanOrEqual(5_000);
-      await redisGuard(client, { retentionMs: 60_000 }).marks.advance({ key: "lives", token: 2 });
+      await redisGuard(client, { retentionMs: 60_000 }).fenceReads({ key: "lives", token: 2 });
       expect(await client.pttl(redisMarkKey("lives"))).toBeLessThanOrEqual(60_000);
       expect(await client.get(redisMarkKey("lives"))).toBe("2");
       await redisGuard(client).get({ key: "lives", token: 2 }, "data");
@@ -274,7 +274,7 @@ export async function describeRedisGuards(name: ServerName, { writesPerHolder = 
           { key: "queued", token: 33 },
           { code: "INVALID_OPTION", option: "client" },
         ];
-        await expect(redisGuard(own).marks.advance(lease)).rejects.toMatchObject(rejection);
+        await expect(redisGuard(own).fenceReads(lease)).rejects.toMatchObject(rejection);
         await expect(redisGuard(own).set(lease, "data", "v")).rejects.toMatchObject(rejection);
       }
     });

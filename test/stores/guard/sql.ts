@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { MarkTableMissingError, StaleTokenError } from "../../../src/core/errors/errors.js";
 import { MAX_KEY_BYTES } from "../../../src/core/options/keys.js";
-import type { CheckedLease, MultiLeaseLike, postgresMarks } from "../../../src/guard/postgres.js";
+import type { CheckedLease, MultiLeaseLike } from "../../../src/guard/postgres.js";
 import { LIMITS } from "../../../src/core/options/limits.js";
 import { figure } from "../../tools/kit.js";
 import { HOLDER_COUNT, ODD_KEYS, planOf, runHolders, type Resource, type Write } from "./holders.js";
@@ -25,7 +25,6 @@ export interface SqlGuard<Client extends Connection> {
     lease: CheckedLease | MultiLeaseLike,
     options?: { table?: string; waitMs?: number },
   ): Promise<void>;
-  marks(): ReturnType<typeof postgresMarks>;
   connect(): Promise<Client>;
   /** Connections with other character sets and other rules for quotes. */
   oddConnections(): Promise<Client[]>;
@@ -122,7 +121,7 @@ export function testSqlGuard<Client extends Connection>(db: SqlGuard<Client>) {
     async function two(name: string): Promise<[Client, Client, string]> {
       await prepare(id);
       const key = `${name} ${level}`;
-      if (db.firstMarksCollide) await db.marks().advance({ key, token: 1 });
+      if (db.firstMarksCollide) await inTransaction({ key, token: 1 });
       return [await db.connect(), await db.connect(), key];
     }
 
@@ -174,7 +173,7 @@ export function testSqlGuard<Client extends Connection>(db: SqlGuard<Client>) {
     test("a newer holder waits for the transaction of the older one, and then sees its write", async () => {
       const [older, newer, key] = await two("after");
       // The second write of this holder: an equal token must also conflict with the newer snapshot.
-      await db.marks().advance({ key, token: 33 });
+      await inTransaction({ key, token: 33 });
       await db.begin(older, level);
       await db.guard(older, { key, token: 33 });
       await db.begin(newer, level);
@@ -201,7 +200,7 @@ export function testSqlGuard<Client extends Connection>(db: SqlGuard<Client>) {
 
     test("a stale transaction with a snapshot from before the hand-over is refused", async () => {
       const [stale, newer, key] = await two("snapshot");
-      await db.marks().advance({ key, token: 33 });
+      await inTransaction({ key, token: 33 });
       await db.begin(stale, level);
       await stale.query("SELECT * FROM data WHERE id = 999");
       await stale.query(`SELECT * FROM quorum_lock_marks WHERE ${db.keyIs("no such key")}`);
@@ -323,7 +322,7 @@ export function testSqlGuard<Client extends Connection>(db: SqlGuard<Client>) {
   test("a client that dies in its transaction leaves neither mark nor write", async () => {
     const client = await db.connect();
     await prepare(10);
-    if (db.firstMarksCollide) await db.marks().advance({ key: "dies", token: 1 });
+    if (db.firstMarksCollide) await inTransaction({ key: "dies", token: 1 });
     await client.query("START TRANSACTION");
     await db.guard(client, { key: "dies", token: 34 });
     await set(client, 10, 34);

@@ -10,7 +10,6 @@ import { createLocker } from "../../../src/core/api/create-locker.js";
 import type { Locker } from "../../../src/core/api/locker.js";
 import type { Logger } from "../../../src/core/options/locker.js";
 import { conformanceCases } from "../../../src/testing/conformance.js";
-import { createJobs } from "../../../src/jobs/index.js";
 import { sessionsOf, virtualSetup } from "../../conformance/virtual-context.js";
 
 async function withLocker(run: (locker: Locker) => Promise<void>): Promise<void> {
@@ -35,22 +34,6 @@ describe("noop()", () => {
     );
     expect(tokens).toHaveLength(4);
     expect(tokens.every((token, i) => i === 0 || token > (tokens[i - 1] ?? 0))).toBe(true);
-  });
-
-  test("runs every job of runOnce", async () => {
-    await withLocker(async (locker) => {
-      const scheduledAt = new Date(new Date().setMilliseconds(0));
-      for (const options of [
-        { everyMs: 60_000 },
-        { scheduledAt },
-        { scheduledAt, ifUnknown: "skip" },
-      ] as const) {
-        expect(await createJobs(locker).runOnce("k", options, () => "job")).toEqual({
-          ran: true,
-          result: "job",
-        });
-      }
-    });
   });
 
   test("refuses to be one of several", () => {

@@ -1,9 +1,8 @@
-/** The leases that etcd's counters, job records and tickets share. */
+/** The leases that etcd's counters and tickets share. */
 import { expect, onTestFinished, test, vi } from "vitest";
 import type { EtcdConnection } from "../../../../src/backends/etcd/connection.js";
 import { isMemberDown } from "../../../../src/backends/etcd/faults.js";
 import { Leases, NOW, secondsOf } from "../../../../src/backends/etcd/leases.js";
-import { JobLeases } from "../../../../src/backends/etcd/job-leases.js";
 import { TicketLease } from "../../../../src/backends/etcd/ticket-lease.js";
 import { fakeClock } from "../fake-clock.js";
 
@@ -105,15 +104,6 @@ test("a grant that fails doesn't discard the counter lease that has replaced it"
 });
 
 test.each([
-  [3_599, "a new one"],
-  [3_600, "the same"],
-  [7_200, "a new one"],
-])("a job record that must last an hour, and whose lease has %i s left, gets %s", async (TTL, lease) => {
-  const connection = { call: async () => ({ TTL, ID: "a new one" }) } as unknown as EtcdConnection;
-  expect(await new JobLeases(new Leases(connection, HOUR_MS)).lasting(HOUR_MS, "the same")).toBe(lease);
-});
-
-test.each([
   [9_000, "kept"],
   [9_001, "replaced"],
 ])("a ticket lease whose renewal comes after %i ms is %s", async (ms, id) => {
@@ -134,15 +124,4 @@ test("a lease for which etcd reports 9 s has between 9 and 10 s left", async () 
   const leases = new Leases({ call: async () => ({ TTL: "9" }) } as unknown as EtcdConnection, HOUR_MS);
   const endMs = await leases.endOf("1");
   expect([endMs - NOW.atMostMs, endMs - NOW.atLeastMs]).toEqual([9_000, 10_000]);
-});
-
-test("job records get a new lease after a suspend", async () => {
-  let grants = 0;
-  const connection = { call: async () => ({ ID: String(++grants) }) } as unknown as EtcdConnection;
-  const leases = new JobLeases(new Leases(connection, HOUR_MS));
-  expect([await leases.lasting(HOUR_MS), await leases.lasting(HOUR_MS)]).toEqual(["1", "1"]);
-
-  const wallClock = vi.spyOn(Date, "now").mockReturnValue(Date.now() + HOUR_MS / 2);
-  onTestFinished(() => wallClock.mockRestore());
-  expect(await leases.lasting(HOUR_MS)).toBe("2");
 });

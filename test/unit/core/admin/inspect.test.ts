@@ -1,5 +1,4 @@
-import { describe, expect, onTestFinished, test, vi } from "vitest";
-import { Replica } from "../../../../src/jobs/records/replica.js";
+import { describe, expect, test } from "vitest";
 import { ownerHash } from "../../../../src/core/locker/report/events.js";
 import { secretOf } from "../../../../src/core/protocol/owner.js";
 import { BackendError, ClosedError, createLocker } from "../../../../src/index.js";
@@ -7,7 +6,6 @@ import { type KeyReport } from "../../../../src/core/admin/index.js";
 import { faulty } from "../../../../src/testing/index.js";
 import { createStage, startedClient, startedStage, type Stage } from "../locker/stage.js";
 import { tryWithDetails } from "../../../tools/try-with-details.js";
-import { inspectWithJob } from "../../../../src/operator/cli/commands/inspect.js";
 
 /** Puts a lock of some attempt that died on one backend. */
 async function remains(stage: Stage, index: number, owner: string): Promise<void> {
@@ -79,17 +77,6 @@ describe("inspect", () => {
     await stage.wait(lease.release());
     await stage.wait(Promise.all(waits));
     expect(await stage.wait(holder.locker.admin.inspect("key"))).toMatchObject({ waiters: 0 });
-  });
-
-  test("doesn't look for a job if the key is too long to be the name of one", async () => {
-    const { stage, locker } = await startedStage();
-    const peek = vi.spyOn(Replica.prototype, "peek");
-    onTestFinished(() => peek.mockRestore());
-    expect(await stage.wait(inspectWithJob(locker, "k".repeat(512)))).toMatchObject({
-      state: "free",
-      job: undefined,
-    });
-    expect(peek).not.toHaveBeenCalled();
   });
 
   test("shows a free key with the counter that outlives its lock", async () => {

@@ -2,7 +2,6 @@ import { describe, expect, test, vi } from "vitest";
 import { memory } from "../../../../src/backends/memory.js";
 import type { Backend, CloseOptions, Locker } from "../../../../src/index.js";
 import { BackendError, createLocker } from "../../../../src/index.js";
-import { createJobs } from "../../../../src/jobs/index.js";
 import { createStage, startedClient, startedStage } from "../locker/stage.js";
 import { tryWithDetails } from "../../../tools/try-with-details.js";
 
@@ -214,18 +213,6 @@ describe("close({ drainMs })", () => {
     void lease.release();
     await stage.wait(locker.close({ drainMs: 10_000 }));
     expect(await stage.owners("key")).toEqual([undefined, undefined, undefined]);
-  });
-
-  test("lets a scheduled run that has its lock start and finish", async () => {
-    const { stage, locker, links } = await startedStage();
-    for (const link of links) link.setDelay({ toMs: [10, 10], backMs: [10, 10] });
-    const run = createJobs(locker).runOnce("daily", { everyMs: 60_000 }, () =>
-      stage.time.sleep(500).then(() => "done"),
-    );
-    await stage.time.advance(45);
-    const closing = locker.close({ drainMs: 10_000 });
-    expect(await stage.wait(run)).toEqual({ ran: true, result: "done" });
-    expect(await stage.wait(closing)).toEqual({ unreleased: [] });
   });
 
   test.each([{ drainMs: -1 }, { drainMs: "5s" }, { drain: 5 }])("rejects %j", async (options) => {

@@ -3,7 +3,6 @@ import { hostname } from "node:os";
 import { describe, expect, test } from "vitest";
 import { createLocker, LockHeldError } from "../../../../src/index.js";
 import { memory } from "../../../../src/backends/memory.js";
-import { createJobs } from "../../../../src/jobs/index.js";
 import { startedClient, startedStage, type Client, type Stage } from "../locker/stage.js";
 import { tryWithDetails } from "../../../tools/try-with-details.js";
 
@@ -17,11 +16,8 @@ describe("a label", () => {
   test("of one lock overrides that of its locker", async () => {
     const { stage, locker, events } = await startedStage({ label: "web-1" });
     await stage.wait(locker.withLock("key", { label: "job 17, größer" }, () => undefined));
-    await stage.wait(
-      createJobs(locker).runOnce("daily", { everyMs: 1_000, label: "job 18" }, () => undefined),
-    );
     await stage.wait(locker.acquire("other"));
-    expect(events("acquired").map(({ label }) => label)).toEqual(["job 17, größer", "job 18", "web-1"]);
+    expect(events("acquired").map(({ label }) => label)).toEqual(["job 17, größer", "web-1"]);
   });
 
   test.each([

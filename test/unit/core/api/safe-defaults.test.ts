@@ -1,13 +1,7 @@
 /** The rules that protect ordinary application code, each against every kind of lock that it applies to. */
 import { inspect } from "node:util";
-import { Module } from "@nestjs/common";
-import { ModulesContainer, NestFactory } from "@nestjs/core";
-import { of } from "rxjs";
 import { describe, expect, test } from "vitest";
 import { TimeoutError, type AcquireOptions, type Lease, type Locker } from "../../../../src/index.js";
-import { createJobs, type ScheduledJob, type ScheduledRun } from "../../../../src/jobs/index.js";
-import { findJobs, type FoundJob } from "../../../../src/integrations/nestjs/find-jobs.js";
-import { Cron } from "../../../../src/integrations/nestjs/index.js";
 import { startedClient, startedStage } from "../locker/stage.js";
 
 type Held = Pick<Lease, "signal" | "remainingMs">;
@@ -15,10 +9,8 @@ type Job = (lease: Held) => unknown;
 type Limit = { readonly timeoutMs?: number; readonly callbackTimeoutMs?: number };
 /** Runs the job once, and settles when its lock has been released. */
 type Call = () => Promise<unknown>;
-/** The preparation is separate from the call, because loading croner and NestJS takes real time. */
-type Kind = (locker: Locker, limit: Limit, job: Job) => Call | Promise<Call>;
+type Kind = (locker: Locker, limit: Limit, job: Job) => Call;
 
-const YEARLY = "0 0 1 1 *";
 const MINUTE_MS = 60_000;
 const REENTRANT = { reentrant: true };
 
@@ -33,30 +25,6 @@ const LOCKS: Record<string, Kind> = {
   withPermit: (locker, limit, job) => () => locker.semaphore("k", { permits: 1 }).withPermit(limit, job),
   withRead: (locker, limit, job) => () => locker.readWriteLock("k").withRead(limit, job),
   withWrite: (locker, limit, job) => () => locker.readWriteLock("k").withWrite(limit, job),
-};
-
-const RUNS: Record<string, Kind> = {
-  runOnce: (locker, limit, job) => () =>
-    createJobs(locker).runOnce("k", { ...limit, everyMs: MINUTE_MS }, ({ lease }) => job(lease)),
-  schedule: async (locker, limit, job) =>
-    triggerOf(
-      await createJobs(locker).schedule("k", { ...limit, cron: YEARLY, catchUpMs: 10_000 }, ({ lease }) =>
-        job(lease),
-      ),
-    ),
-  async "@Cron"(locker, limit, job) {
-    class Tasks {
-      run({ lease }: ScheduledRun): unknown {
-        return job(lease);
-      }
-    }
-    Cron(YEARLY, { ...limit, name: "k", catchUpMs: 10_000 })(Tasks.prototype, "run");
-    Module({})(Tasks);
-    const app = await NestFactory.createApplicationContext(Tasks, { logger: false });
-    const { name, options, run } = findJobs(app.get(ModulesContainer))[0] as FoundJob;
-    await app.close();
-    return triggerOf(await createJobs(locker).schedule(name, options, run));
-  },
 };
 
 const LEADER: Record<string, Kind> = {
@@ -82,10 +50,6 @@ const MANUAL: Record<
   "acquire of a permit": (locker, options) => locker.semaphore("k", { permits: 1 }).acquire(options),
   "tryAcquire of a permit": (locker, options) => locker.semaphore("k", { permits: 1 }).tryAcquire(options),
 };
-
-function triggerOf(job: ScheduledJob): Call {
-  return () => job.trigger();
-}
 
 async function setUp() {
   const client = await startedStage({ ttlMs: 10_000 });
@@ -156,12 +120,12 @@ describe.each(Object.entries(MANUAL))("a lease from %s", (_, acquire) => {
   });
 });
 
-describe.each(Object.entries({ ...LOCKS, ...RUNS, ...LEADER }))("a function under %s", (_, kind) => {
+describe.each(Object.entries({ ...LOCKS, ...LEADER }))("a function under %s", (_, kind) => {
   test("that throws has its signal aborted while the lock is still held", async () => {
     const { locker, error } = await setUp();
     const failure = new Error("one branch failed");
     const aborts: unknown[] = [];
-    const call = await kind(locker, {}, (lease) => {
+    const call = kind(locker, {}, (lease) => {
       lease.signal.addEventListener("abort", () =>
         aborts.push([(lease.signal.reason as Error).name, lease.remainingMs > 0]),
       );
@@ -174,7 +138,7 @@ describe.each(Object.entries({ ...LOCKS, ...RUNS, ...LEADER }))("a function unde
   test("that throws leaves an aborted signal for work that only reads it later", async () => {
     const { locker, error } = await setUp();
     let held: Held | undefined;
-    const call = await kind(locker, {}, (lease) => {
+    const call = kind(locker, {}, (lease) => {
       held = lease;
       throw new Error("failed");
     });
@@ -185,7 +149,7 @@ describe.each(Object.entries({ ...LOCKS, ...RUNS, ...LEADER }))("a function unde
   test("has its signal aborted when the lock is lost", async () => {
     const { locker, links, time } = await setUp();
     let signal: AbortSignal | undefined;
-    const call = await kind(locker, {}, (lease) => new Promise(() => ({ signal } = lease)));
+    const call = kind(locker, {}, (lease) => new Promise(() => ({ signal } = lease)));
     void call();
     await time.advance(1_000);
     for (const link of links) link.hang();
@@ -207,17 +171,17 @@ describe.each(Object.entries({ ...LOCKS, ...RUNS, ...LEADER }))("a function unde
         yield 1;
       },
     ],
-    ["an Observable", () => of(1)],
+    ["an Observable", () => ({ subscribe: () => undefined, pipe: () => undefined })],
   ])("that returns %s causes a warning", async (_what, job) => {
     const { locker, wait, events } = await setUp();
-    await wait((await kind(locker, {}, job))());
+    await wait(kind(locker, {}, job)());
     expect(events("warning")).toMatchObject([{ code: "UNAWAITED_WORK", key: "k" }]);
   });
 
   test("can take every kind of lock during a drain", async () => {
     const { locker, wait, time, lockedKeys } = await setUp();
     let results: unknown;
-    const call = await kind(locker, {}, async () => {
+    const call = kind(locker, {}, async () => {
       await time.sleep(2_000);
       results = [
         await locker.withLock(["a", "b"], { ttlMs: 2 * MINUTE_MS }, () => 1),
@@ -233,22 +197,18 @@ describe.each(Object.entries({ ...LOCKS, ...RUNS, ...LEADER }))("a function unde
   });
 });
 
-describe.each(Object.entries({ ...LOCKS, ...RUNS }))("a finite job under %s", (name, kind) => {
-  const option = name in LOCKS ? "callbackTimeoutMs" : "timeoutMs";
-
+describe.each(Object.entries(LOCKS))("a finite job under %s", (_, kind) => {
   test("that succeeds is never aborted or reported, even after its timeout has passed", async () => {
     const { locker, wait, time, warnings } = await setUp();
-    const failures: unknown[] = [];
-    createJobs(locker).on("jobFailed", (event) => failures.push(event));
     let signal: AbortSignal | undefined;
     const strict = new Proxy({}, { get: () => expect.fail("unknown property") });
-    const call = await kind(locker, { [option]: 5_000 }, (lease) => {
+    const call = kind(locker, { callbackTimeoutMs: 5_000 }, (lease) => {
       ({ signal } = lease);
       return [null, 1, strict];
     });
     await wait(call());
     await time.advance(MINUTE_MS);
-    expect([signal?.aborted, warnings(), failures]).toEqual([false, [], []]);
+    expect([signal?.aborted, warnings()]).toEqual([false, []]);
   });
 
   test("that stops at its timeout rejects with TIMEOUT", async () => {
@@ -256,7 +216,7 @@ describe.each(Object.entries({ ...LOCKS, ...RUNS }))("a finite job under %s", (n
     const cause = new Error("aborted");
     const job: Job = ({ signal }) =>
       new Promise((_resolve, reject) => signal.addEventListener("abort", () => reject(cause)));
-    const failure = await error((await kind(locker, { [option]: 5_000 }, job))());
+    const failure = await error(kind(locker, { callbackTimeoutMs: 5_000 }, job)());
     expect(failure).toMatchObject({ code: "TIMEOUT", key: "k", timeoutMs: 5_000, returned: false, cause });
     expect(await lockedKeys()).toEqual([]);
   });
@@ -264,7 +224,7 @@ describe.each(Object.entries({ ...LOCKS, ...RUNS }))("a finite job under %s", (n
   test("that ignores its timeout keeps the lock, causes a warning, and has its result in the error", async () => {
     const { locker, error, time, warnings } = await setUp();
     let held: Held | undefined;
-    const call = await kind(locker, { [option]: 5_000 }, async (lease) => {
+    const call = kind(locker, { callbackTimeoutMs: 5_000 }, async (lease) => {
       held = lease;
       await time.sleep(30_000);
       return "late";
@@ -279,7 +239,7 @@ describe.each(Object.entries({ ...LOCKS, ...RUNS }))("a finite job under %s", (n
 
   test("that times out and also loses its lock is told of both", async () => {
     const { locker, links, error, time } = await setUp();
-    const call = await kind(locker, { [option]: 5_000 }, () => {
+    const call = kind(locker, { callbackTimeoutMs: 5_000 }, () => {
       for (const link of links) link.kill();
       return time.sleep(2 * MINUTE_MS);
     });
@@ -288,7 +248,7 @@ describe.each(Object.entries({ ...LOCKS, ...RUNS }))("a finite job under %s", (n
 
   test("causes a warning if only its release finds that the lock is gone", async () => {
     const { locker, wait, warnings, lockedKeys } = await setUp();
-    const call = await kind(locker, {}, async () => {
+    const call = kind(locker, {}, async () => {
       for (const key of await lockedKeys()) await locker.admin.forceRelease(key);
     });
     await wait(call());
@@ -297,19 +257,19 @@ describe.each(Object.entries({ ...LOCKS, ...RUNS }))("a finite job under %s", (n
 
   test("needs a positive timeout", async () => {
     const { locker } = await setUp();
-    const run = async (): Promise<unknown> => (await kind(locker, { [option]: 0 }, () => undefined))();
-    await expect(run()).rejects.toMatchObject({ code: "INVALID_OPTION", option });
+    const run = async (): Promise<unknown> => kind(locker, { callbackTimeoutMs: 0 }, () => undefined)();
+    await expect(run()).rejects.toMatchObject({ code: "INVALID_OPTION", option: "callbackTimeoutMs" });
   });
 
-  test.runIf(name in LOCKS)("is told of both limits if it has a timeoutMs", async () => {
+  test("is told of both limits if it has a timeoutMs", async () => {
     const { locker, error } = await setUp();
-    const { message } = await error((await kind(locker, { timeoutMs: 5_000 }, () => undefined))());
+    const { message } = await error(kind(locker, { timeoutMs: 5_000 }, () => undefined)());
     expect(message).toMatch(/unknown option "timeoutMs"; use waitMs .* or callbackTimeoutMs/);
   });
 
   test("is never skipped in silence during an outage", async () => {
     const { locker, links, wait, warnings } = await setUp();
-    const call = await kind(locker, {}, () => expect.fail("it ran"));
+    const call = kind(locker, {}, () => expect.fail("it ran"));
     for (const link of links) link.kill();
     for (let i = 0; i < 2; i++) {
       const before = warnings().length;
@@ -330,7 +290,7 @@ describe("a drain", () => {
     async (_, kind) => {
       const { locker, time, lasting } = await setUp();
       const jobs = { started: 0, finished: 0 };
-      const call = await kind(locker, {}, async () => {
+      const call = kind(locker, {}, async () => {
         jobs.started++;
         await time.sleep(700);
         await locker.withLock("ledger", () => jobs.finished++);
@@ -360,9 +320,9 @@ describe("a drain", () => {
     expect(locker.status().leases).toBe(2);
   });
 
-  test.each(Object.entries({ ...RUNS, ...LEADER }))("refuses %s at once", async (_, kind) => {
+  test.each(Object.entries(LEADER))("refuses %s at once", async (_, kind) => {
     const { locker, wait, error } = await setUp();
-    const call = await kind(locker, {}, () => undefined);
+    const call = kind(locker, {}, () => undefined);
     await wait(locker.acquire("earlier"));
     void locker.close({ drainMs: MINUTE_MS });
     expect((await error(call())).code).toBe("CLOSED");
@@ -387,20 +347,6 @@ describe("a failure under a shared lease", () => {
     });
     expect(await wait(running)).toEqual([false, true]);
     expect(aborted()).toEqual([false, true]);
-  });
-
-  test("gives a retry a new signal and a higher token", async () => {
-    const { locker, wait } = await setUp();
-    const runs: ScheduledRun[] = [];
-    const job = (run: ScheduledRun): void => {
-      if (runs.push(run) === 1) throw new Error("failed");
-    };
-    await wait(createJobs(locker).runOnce("k", { everyMs: MINUTE_MS, retries: 1 }, job));
-    expect(runs.map(({ signal, lease }) => [signal.aborted, signal === lease.signal])).toEqual([
-      [true, true],
-      [false, true],
-    ]);
-    expect(runs[1]?.lease.token).toBeGreaterThan(runs[0]?.lease.token ?? Infinity);
   });
 });
 

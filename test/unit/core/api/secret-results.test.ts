@@ -5,7 +5,6 @@ import { pino } from "pino";
 import { expect, onTestFinished, test } from "vitest";
 import { memory } from "../../../../src/backends/memory.js";
 import { createLocker, type Locker } from "../../../../src/index.js";
-import { createJobs } from "../../../../src/jobs/index.js";
 
 const SECRET = "s3cret";
 const returnLate = ({ signal }: { readonly signal: AbortSignal }) => once(signal, "abort").then(() => SECRET);
@@ -23,11 +22,6 @@ test.for<[string, (locker: Locker) => Promise<unknown>, object]>([
     { code: "TIMEOUT", result: SECRET },
   ],
   [
-    "a run that timed out",
-    (locker) => createJobs(locker).runOnce("k", { everyMs: 60_000, timeoutMs: 1 }, returnLate),
-    { code: "TIMEOUT", result: SECRET },
-  ],
-  [
     "a result in place of the job",
     (locker) => locker.withLock("k", {}, SECRET as never),
     { code: "INVALID_OPTION" },
@@ -39,7 +33,6 @@ test.for<[string, (locker: Locker) => Promise<unknown>, object]>([
   onTestFinished(async () => void (await locker.close()));
   for (const name of ["lost", "warning"] as const)
     locker.on(name, (event) => void lines.push(format("%o", event)));
-  createJobs(locker).on("jobFailed", (event) => void lines.push(format("%o", event)));
 
   const err = await call(locker).catch((error: unknown) => error);
   logger.error({ err });

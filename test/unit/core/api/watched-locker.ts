@@ -5,8 +5,7 @@ import { QuorumLocker } from "../../../../src/core/api/quorum-locker.js";
 import { createLocker, type Backend } from "../../../../src/index.js";
 import type { Interruption } from "../../../../src/core/locker/time/interruption.js";
 import type { System, Timer } from "../../../../src/core/protocol/time.js";
-import { faulty, type VirtualTime } from "../../../../src/testing/index.js";
-import { createJobs } from "../../../../src/jobs/index.js";
+import { faulty } from "../../../../src/testing/index.js";
 import { changed } from "../../../tools/vitest/changed.js";
 import type { Stage } from "../locker/stage.js";
 import { watchLife } from "../../../tools/watch-life.js";
@@ -16,12 +15,10 @@ import { watchLife } from "../../../tools/watch-life.js";
  * replied.
  */
 const ONE_WAY_MS = 5;
-/** A job's record takes longer to write than a lock, so a release overtakes a write that wasn't awaited. */
-const JOB_WRITE_MS = 30;
 
 export function watchedLocker({ time, memoryBackends }: Stage) {
   const writes: string[] = [];
-  const links = memoryBackends.map((backend) => faulty(recordWrites(backend, time, writes), time));
+  const links = memoryBackends.map((backend) => faulty(recordWrites(backend, writes), time));
   for (const link of links)
     link.setDelay({ toMs: [ONE_WAY_MS, ONE_WAY_MS], backMs: [ONE_WAY_MS, ONE_WAY_MS] });
 
@@ -36,8 +33,6 @@ export function watchedLocker({ time, memoryBackends }: Stage) {
     fanOut: "all",
   });
   locker.on("warning", () => undefined);
-  // Its listeners last as long as the locker, so no call has left them behind.
-  createJobs(locker);
 
   const { closing, draining, drain } = QuorumLocker.coreOf(locker);
   const listeners = watchListeners([closing, draining, drain.closingFor({ caller: "callback" })]);
@@ -45,22 +40,18 @@ export function watchedLocker({ time, memoryBackends }: Stage) {
 }
 
 /** Adds the name of each write to `writes` when the server executes it. */
-function recordWrites(backend: Backend, time: VirtualTime, writes: string[]): Backend {
+function recordWrites(backend: Backend, writes: string[]): Backend {
   const recorded =
     <Args extends unknown[], Reply>(name: string, write: (...args: Args) => Reply) =>
     (...args: Args): Reply => (writes.push(name), write(...args));
 
   const open: Backend["open"] = (deployment) => {
     const store = backend.open(deployment);
-    const write = recorded("write", store.write.bind(store));
     // Without its fast path, every change of a lock is a `write`.
     return changed(store, {
       fast: undefined,
       swapMetadata: recorded("swapMetadata", store.swapMetadata.bind(store)),
-      async write(records, condition) {
-        if (records[0].kind === "job") await time.sleep(JOB_WRITE_MS);
-        return write(records, condition);
-      },
+      write: recorded("write", store.write.bind(store)),
     });
   };
   return changed(backend, { open });
@@ -116,7 +107,7 @@ function watchCollections(): () => ReadonlyMap<object, Collection> {
     if (known.has(collection)) return;
     known.add(collection);
     const where = caller(1);
-    if (/^(api|jobs|locker|recipes|store)\//.test(where)) found.push([collection, where]);
+    if (/^(api|locker|recipes|store)\//.test(where)) found.push([collection, where]);
   };
   onCall(Map.prototype, "set", note);
   onCall(Set.prototype, "add", note);

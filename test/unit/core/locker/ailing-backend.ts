@@ -40,8 +40,7 @@ export function makeAiling({ memoryBackends, time }: Stage, index: number): Aili
     read: (...args) =>
       server.ailment === "dead" || server.ailment === "hung" ? fail(server.ailment) : store.read(...args),
     write(writes, condition) {
-      const [{ kind, name: key, value: next }] = writes;
-      if (kind === "job") return store.write(writes, condition);
+      const [{ name: key, value: next }] = writes;
       const isGrant = next.lock !== undefined && next.lock.owner !== condition.seen.key?.value.lock?.owner;
       // Like Redis, a full server still extends and releases locks.
       if (server.ailment !== undefined && (server.ailment !== "full" || isGrant)) return fail(server.ailment);

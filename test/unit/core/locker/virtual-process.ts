@@ -4,7 +4,7 @@ import { createVirtualTime, type VirtualTime } from "../../../../src/testing/ind
 
 /**
  * Gives the library virtual clocks and timers until the test ends. Unlike the `system` option, this leaves a
- * locker its renewal worker and its process warnings.
+ * locker its process warnings.
  */
 export function useVirtualProcess(): VirtualTime {
   const time = createVirtualTime({ seed: 1, drain: () => new Promise((done) => setImmediate(done)) });

@@ -5,7 +5,6 @@ import { redis } from "../../../../src/backends/redis.js";
 import { createLocker, type Backend, type InvalidOptionError, type Locker } from "../../../../src/index.js";
 import { DEFAULTS, LIMITS } from "../../../../src/core/options/limits.js";
 import { resolveOptions } from "../../../../src/core/options/locker.js";
-import { createJobs } from "../../../../src/jobs/index.js";
 import { createStage, startedStage } from "../locker/stage.js";
 import { tryWithDetails } from "../../../tools/try-with-details.js";
 
@@ -190,12 +189,6 @@ describe("acquire, tryAcquire and withLock reject", () => {
 });
 
 test.each<[string, string, (locker: Locker) => Promise<unknown>]>([
-  ["runOnce", "job", (locker) => createJobs(locker).runOnce("key", { everyMs: 60_000 }, undefined as never)],
-  [
-    "schedule",
-    "job",
-    (locker) => createJobs(locker).schedule("key", { cron: "0 * * * *" }, undefined as never),
-  ],
   ["withLock", "withLock", (locker) => locker.withLock("key", (() => 1) as never, { ttlMs: 5_000 } as never)],
   ["bootstrap", "force", ({ admin }) => admin.bootstrap({ force: "no" as never })],
 ])("%s rejects a wrong argument as %s, before any request", async (_, option, call) => {

@@ -5,7 +5,6 @@
 import { expect, test } from "vitest";
 import { memory } from "../../../../src/backends/memory.js";
 import { createLocker, type AcquireOptions, type WithLockOptions } from "../../../../src/index.js";
-import { createJobs } from "../../../../src/jobs/index.js";
 
 test("every call and recipe takes undefined for an option that is not given", async () => {
   const nothing: undefined = undefined;
@@ -26,15 +25,6 @@ test("every call and recipe takes undefined for an option that is not given", as
   expect(tried).toBeDefined();
   expect(await locker.withLock("a", withLock, done)).toBe("done");
   expect(await locker.withLock(["a", "b"], withLock, done)).toBe("done");
-  const run = {
-    ...wait,
-    scheduledAt: nothing,
-    everyMs: 1_000,
-    retries: nothing,
-    timeoutMs: nothing,
-    ifUnknown: nothing,
-  };
-  expect(await createJobs(locker).runOnce("once", run, done)).toEqual({ ran: true, result: "done" });
   expect(await locker.semaphore("s", { permits: 2 }).withPermit(wait, done)).toBe("done");
   expect(await locker.readWriteLock("r").withRead(wait, done)).toBe("done");
   expect(await locker.readWriteLock("r").withWrite(wait, done)).toBe("done");

@@ -3,7 +3,6 @@ import {
   extendedUntil,
   extensionVerdict,
   mayHeal,
-  mayHealUnconfirmed,
   type Extension,
   type ExtendVote,
 } from "../../../../src/core/protocol/extension.js";
@@ -103,13 +102,4 @@ test.each<[string, (ExtendVote | undefined)[], string]>([
 ])("an extension on one member and two spares %s", (_, votes, expected) => {
   const rule = { quorum: 1, listMajority: 2, isSpare: [false, true, true] };
   expect(extensionVerdict({ rule, size: 1, ...ENDS, votes }, BEFORE)).toBe(expected);
-});
-
-test.each([
-  ["has restarted", true, { isQuarantined: true, lacksLock: false, isElsewhere: false }],
-  ["was skipped", true, { isQuarantined: false, lacksLock: true, isElsewhere: true }],
-  ["lacks it like all others", false, { isQuarantined: false, lacksLock: true, isElsewhere: false }],
-  ["had it last time", false, { isQuarantined: false, lacksLock: false, isElsewhere: true }],
-])("the renewal worker may recreate the lock on a backend that %s: %s", (_, may, backend) => {
-  expect(mayHealUnconfirmed(backend)).toBe(may);
 });

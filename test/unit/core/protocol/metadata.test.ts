@@ -1,7 +1,6 @@
 import { fc } from "../../../tools/fast-check.js";
 import { describe, expect, test } from "vitest";
 import {
-  intactForMs,
   isIncarnationOf,
   isRecordOf,
   formatMetadata,
@@ -18,15 +17,13 @@ import {
   isAfterEviction,
   longestAttemptMs,
   mayRestoreLocks,
-  withMembershipChangeDated,
-  withSinceNotInFuture,
   type Metadata,
   type MetadataExpectation,
 } from "../../../../src/core/protocol/metadata.js";
 import { forcedMembership, formatMembership } from "../../../../src/core/protocol/membership.js";
 
 const FIGURES = { maxValidityMs: 60_000 };
-const NO_MEMBERSHIP = { membership: undefined, pending: undefined, ballot: 0n, since: 5 };
+const NO_MEMBERSHIP = { membership: undefined, pending: undefined, ballot: 0n };
 const EXPECTED: MetadataExpectation = {
   ...FIGURES,
   durability: "volatile",
@@ -38,7 +35,7 @@ const INSTALL = {
   untilMs: 9_000,
   quarantineMs: 8_000,
 };
-const FRESH = { id: "c0ffee", nowMs: 1_000, since: 5 };
+const FRESH = { id: "c0ffee", nowMs: 1_000 };
 
 const records: fc.Arbitrary<Metadata> = fc.record({
   incarnation: fc.stringMatching(/^[vdo]\.[\w.]{0,20}\.[0-9a-f]{4}$/),
@@ -51,7 +48,6 @@ const records: fc.Arbitrary<Metadata> = fc.record({
   }),
   pending: fc.option(fc.stringMatching(/^[0-9a-f]{8}$/), { nil: undefined }),
   ballot: fc.bigInt({ min: 0n, max: 2n ** 60n }),
-  since: fc.nat(),
   newerFields: fc.option(fc.stringMatching(/^[\w=.-]{1,9}( [\w=.-]{1,9}){0,3}$/), { nil: undefined }),
 });
 
@@ -66,12 +62,12 @@ describe("a metadata record", () => {
 
   test("passes to a successor with its quarantine and its time of data loss, but only from the predecessor", () => {
     const found = metadataOf(undefined, EXPECTED, FRESH);
-    const later = { id: "beef", nowMs: 9_000, since: 8_005 };
+    const later = { id: "beef", nowMs: 9_000 };
     const after = (predecessor: string) =>
       metadataOf(found, { ...EXPECTED, origin: "next", predecessor }, later);
 
     expect(after(EXPECTED.origin)).toEqual({ ...found, incarnation: "v.next.beef" });
-    expect(after("other")).toMatchObject({ quarantinedUntil: 71_000, since: 8_005 });
+    expect(after("other")).toMatchObject({ quarantinedUntil: 71_000 });
   });
 
   test("belongs to an origin only if its incarnation begins with that origin", () => {
@@ -84,7 +80,7 @@ describe("a metadata record", () => {
   });
 
   test("keeps the fields of a newer version through a data loss", () => {
-    const found = parseMetadata("ql1 v.old.1 60000 0 - - 0 0 zone=eu-1 42");
+    const found = parseMetadata("ql1 v.old.1 60000 0 - - 0 zone=eu-1 42");
     const text = formatMetadata(metadataOf(found, { ...EXPECTED, origin: "new" }, FRESH));
     expect(text).toMatch(/^ql1 v\.new\..* zone=eu-1 42$/);
   });
@@ -99,8 +95,8 @@ describe("a metadata record", () => {
     "ql1",
     "ql2 v.x.1 3 2 60000 0 0 -",
     "ql1 v.x.1 60000 0 - -",
-    "ql1 v.x.1 60000 0 - - 0 0more",
-    "an ql1 v.x.1 60000 0 - - 0 0",
+    "ql1 v.x.1 60000 0 - - 0more",
+    "an ql1 v.x.1 60000 0 - - 0",
   ])("is not read out of %j", (text) => {
     expect(parseMetadata(text)).toBeUndefined();
   });
@@ -115,7 +111,7 @@ describe("a metadata record", () => {
       ...NO_MEMBERSHIP,
     });
     expect(metadataFits(made, EXPECTED)).toBe(true);
-    expect(metadataOf(made, EXPECTED, { id: "other", nowMs: 9_999, since: 5 })).toBe(made);
+    expect(metadataOf(made, EXPECTED, { id: "other", nowMs: 9_999 })).toBe(made);
   });
 
   test("of another origin passes its membership on to the new record", () => {
@@ -123,7 +119,7 @@ describe("a metadata record", () => {
       ...metadataOf(undefined, { ...EXPECTED, origin: "run1.hist10" }, FRESH),
       membership: "set",
     };
-    const made = metadataOf(before, EXPECTED, { id: "beef", nowMs: 5_000, since: 5 });
+    const made = metadataOf(before, EXPECTED, { id: "beef", nowMs: 5_000 });
     expect(made).toMatchObject({
       incarnation: "v.run1.hist1.beef",
       membership: "set",
@@ -133,14 +129,14 @@ describe("a metadata record", () => {
 
   test("gets a new incarnation after a loss: at once if in service, otherwise once half the quarantine has passed", () => {
     const before = { ...metadataOf(undefined, { ...EXPECTED, losses: 1 }, FRESH), quarantinedUntil: 0 };
-    const made = metadataOf(before, { ...EXPECTED, losses: 2 }, { id: "beef", nowMs: 5_000, since: 5 });
+    const made = metadataOf(before, { ...EXPECTED, losses: 2 }, { id: "beef", nowMs: 5_000 });
     expect(made).toMatchObject({
       incarnation: "v.run1.hist1.2.beef",
       quarantinedUntil: 67_000,
     });
     const more = { ...EXPECTED, losses: 3, hasEvicted: true };
-    expect(metadataOf(made, more, { id: "f00d", nowMs: 35_999, since: 5 })).toBe(made);
-    expect(metadataOf(made, more, { id: "f00d", nowMs: 36_000, since: 5 })).toMatchObject({
+    expect(metadataOf(made, more, { id: "f00d", nowMs: 35_999 })).toBe(made);
+    expect(metadataOf(made, more, { id: "f00d", nowMs: 36_000 })).toMatchObject({
       incarnation: "v.run1.hist1.3.f00d-evicted",
       quarantinedUntil: 98_000,
     });
@@ -263,16 +259,15 @@ describe("a membership update", () => {
 });
 
 describe("a clock that was set back", () => {
-  const made = metadataOf(undefined, EXPECTED, { id: "c0ffee", nowMs: 7_200_000, since: 5 });
+  const made = metadataOf(undefined, EXPECTED, { id: "c0ffee", nowMs: 7_200_000 });
 
   test("caps the quarantine at one full quarantine from now, and leaves the rest of the metadata record alone", () => {
     const capped = metadataOf({ ...made, membership: "set" }, EXPECTED, {
       id: "beef",
       nowMs: 1_000,
-      since: 5,
     });
     expect(capped).toEqual({ ...made, membership: "set", quarantinedUntil: 63_000 });
-    expect(metadataOf(capped, EXPECTED, { id: "beef", nowMs: 1_000, since: 5 })).toBe(capped);
+    expect(metadataOf(capped, EXPECTED, { id: "beef", nowMs: 1_000 })).toBe(capped);
   });
 
   test("also caps it if the backend has evicted more keys since", () => {
@@ -280,7 +275,7 @@ describe("a clock that was set back", () => {
     const capped = metadataOf(
       before,
       { ...EXPECTED, losses: 2, hasEvicted: true },
-      { id: "beef", nowMs: 1_000, since: 5 },
+      { id: "beef", nowMs: 1_000 },
     );
     expect(capped).toEqual({ ...before, quarantinedUntil: 63_000 });
   });
@@ -292,7 +287,7 @@ describe("a clock that was set back", () => {
     fc.assert(
       fc.property(fc.nat(200_000), fc.nat(200_000), (quarantinedUntil, nowMs) => {
         const found = ends(quarantinedUntil);
-        const left = quarantineLeftMs(metadataOf(found, EXPECTED, { id: "beef", nowMs, since: 5 }), nowMs);
+        const left = quarantineLeftMs(metadataOf(found, EXPECTED, { id: "beef", nowMs }), nowMs);
         expect(left).toBeLessThanOrEqual(62_001);
         expect(left).toBeGreaterThanOrEqual(Math.min(62_000, quarantineLeftMs(found, nowMs)));
       }),
@@ -310,13 +305,7 @@ test("a loss that is no eviction is recorded at once, even early in a quarantine
   expect(metadataOf(flushing, { ...EXPECTED, losses: 7 }, FRESH).incarnation).not.toBe(flushing.incarnation);
 });
 
-test("a record from before a data loss vouches for no time", () => {
-  const found = metadataOf(undefined, EXPECTED, FRESH);
-  expect(intactForMs(found, EXPECTED, 1_005)).toBe(1_000);
-  expect(intactForMs(found, { ...EXPECTED, origin: "run2.hist2" }, 1_005)).toBe(0);
-});
-
-const [FIRST_STEP, SECOND_STEP, OTHER_DEPLOYMENT] = ["n/2.0/a/a/1", "n/3.x/a/a/1", "m/2.0/a/a/1"];
+const [FIRST_STEP, SECOND_STEP] = ["n/2.0/a/a/1", "n/3.x/a/a/1"];
 const IN_SERVICE: Metadata = {
   ...FIGURES,
   ...NO_MEMBERSHIP,
@@ -329,16 +318,16 @@ test("the length of a quarantine is stored, rounded down", () => {
 });
 
 test.each([
-  ["ql1 v.id 1 0 - - 0 0", false],
-  [`ql1 v.id 1 0 ${FIRST_STEP} ${SECOND_STEP} 0 0`, false],
-  ["ql1 v.id 1 0 ? - 0 0", false],
+  ["ql1 v.id 1 0 - - 0", false],
+  [`ql1 v.id 1 0 ${FIRST_STEP} ${SECOND_STEP} 0`, false],
+  ["ql1 v.id 1 0 ? - 0", false],
   ["ql1 garbage", false],
   ["not ql2 either", false],
   ["ql12 anything", true],
-  ["ql1 x.id 1 0 - - 0 0", true],
-  ["ql1 v.id 1 0 unknown - 0 0", true],
-  ["ql1 v.id 1 0 ? unknown 0 0", true],
-  ["ql1 v.id 1 0 n/2.0/a/a.b/1 - 0 0", true],
+  ["ql1 x.id 1 0 - - 0", true],
+  ["ql1 v.id 1 0 unknown - 0", true],
+  ["ql1 v.id 1 0 ? unknown 0", true],
+  ["ql1 v.id 1 0 n/2.0/a/a.b/1 - 0", true],
 ])("the record %j is from a newer version: %s", (text, isNewer) => {
   expect(hasNewerFormat(text)).toBe(isNewer);
 });
@@ -370,29 +359,6 @@ describe("after a data loss, the record", () => {
     const found = { ...IN_SERVICE, membership: FIRST_STEP, deploymentBefore: "earlier", quarantinedUntil };
     expect(metadataOf(found, { ...EXPECTED, origin: "run2" }, FRESH).deploymentBefore).toBe(deploymentId);
   });
-});
-
-test.each([
-  ["stays if the membership does", FIRST_STEP, FIRST_STEP, 5, 5],
-  ["stays without a membership", FIRST_STEP, undefined, 5, 5],
-  ["stays for the first membership of a new server", undefined, FIRST_STEP, 0, 0],
-  ["is one quarantine ago for a server that rejoins", undefined, FIRST_STEP, 5, 900],
-  ["is one quarantine ago after a step", FIRST_STEP, SECOND_STEP, 5, 900],
-  ["never goes back", FIRST_STEP, SECOND_STEP, 950, 950],
-  ["is now after a switch to another deployment", FIRST_STEP, OTHER_DEPLOYMENT, 5, 1_000],
-])("the time since which no job run was missed %s", (_, before, next, since, expected) => {
-  const storing = (membership: string | undefined): Metadata => ({ ...IN_SERVICE, membership, since });
-  const dated = withMembershipChangeDated(storing(before), storing(next), {
-    wallMs: 1_000,
-    quarantineMs: 100,
-  });
-  expect(dated).toEqual({ ...storing(next), since: expected });
-});
-
-test("that time is corrected if it lies more than a quarantine in the future", () => {
-  const corrected = (since: number): number =>
-    withSinceNotInFuture({ ...IN_SERVICE, since }, 1_000, 100).since;
-  expect([1_100, 1_101].map(corrected)).toEqual([1_100, 1_000]);
 });
 
 test("an operator ends the quarantine of a server that stores a membership", () => {

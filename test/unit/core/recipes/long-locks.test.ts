@@ -1,7 +1,6 @@
 /** Locks whose TTL exceeds `maxValidityMs`, in every call that takes a TTL. */
 import { describe, expect, test } from "vitest";
 import type { Lease, Locker } from "../../../../src/index.js";
-import { createJobs } from "../../../../src/jobs/index.js";
 import { startedStage, type Client, type ClientOptions, type Stage } from "../locker/stage.js";
 import { tryWithDetails } from "../../../tools/try-with-details.js";
 
@@ -169,7 +168,7 @@ describe("extending a long lock", () => {
     const { code, message } = await stage.error(lease.extend({ ttlMs: limitMs + 1 }));
     expect(code).toBe("INVALID_OPTION");
     expect(message).toMatch(
-      new RegExp(`at most ${limitMs} .* keepAlive: true and don't call extend.* cooldown`),
+      new RegExp(`at most ${limitMs} .* keepAlive: true and don't call extend.* minHoldMs`),
     );
   });
 });
@@ -200,21 +199,15 @@ describe("a long TTL", () => {
     withRead: (locker, job) => locker.readWriteLock("k").withRead(job),
     withWrite: (locker, job) => locker.readWriteLock("k").withWrite(job),
     runAsLeader: (locker, job) => locker.runAsLeader("k", { signal: never }, job),
-    runOnce: (locker, job) => createJobs(locker).runOnce("k", { everyMs: DAY_MS }, ({ lease }) => job(lease)),
-    schedule: (locker, job) =>
-      createJobs(locker).schedule("k", { cron: "* * * * *", timeZone: "UTC" }, ({ lease }) => job(lease)),
   };
 
   test.each(Object.entries(calls))(
     "as the locker's default is renewed by %s, and outlasts a crash",
-    async (name, call) => {
+    async (_, call) => {
       const { stage, locker, process, rival } = await started({ ttlMs: TTL_MS });
-      let calling: unknown;
       const running = new Promise<Pick<Lease, "remainingMs">>((resolve) => {
-        calling = call(locker, (lease) => new Promise(() => resolve(lease)));
+        call(locker, (lease) => new Promise(() => resolve(lease)));
       });
-      // It loads croner, which takes real time.
-      if (name === "schedule") await calling;
       const lease = await stage.wait(running);
       await stage.time.advance(2 * TTL_MS);
       expect(lease.remainingMs).toBeGreaterThan(MAX_VALIDITY_MS / 2);

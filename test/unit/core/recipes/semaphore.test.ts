@@ -468,7 +468,7 @@ describe("the waiters of one locker", () => {
     for (const lease of held) void lease.release();
 
     const leases = (await stage.wait(Promise.all(calls))) as unknown as HeldPermit[];
-    expect(leases.map(({ label }) => label === "brief")).toEqual([false, false, true]);
+    expect(leases.map((lease) => lease.toJSON().label === "brief")).toEqual([false, false, true]);
     expect(leases.map(({ remainingMs }) => remainingMs <= 500)).toEqual([false, false, true]);
     const contexts = leases.map(({ asyncContext }) => asyncContext.runInAsyncScope(() => storage.getStore()));
     expect(contexts).toEqual([0, 1, 2]);

@@ -1,6 +1,5 @@
 /** Locks under Vitest's fake timers. `test/docs/nightly/projects.test.ts` does the same with Jest's. */
 import { mkdtempSync, rmSync } from "node:fs";
-import { createJobs } from "../../../../src/jobs/index.js";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import Database from "libsql";
@@ -37,17 +36,4 @@ describe.each(["before", "after"])("with fake timers installed %s the import", (
       await locker.close();
     },
   );
-});
-
-test("a schedule follows fake timers, and misses no run", async () => {
-  onTestFinished(() => void vi.useRealTimers());
-  const { createLocker } = await import("../../../../src/index.js");
-  const locker = createLocker({ backends: [await BACKENDS.memory()] });
-  vi.useFakeTimers({ now: new Date("2031-01-01T00:00:30Z") });
-  const job = vi.fn();
-  await createJobs(locker).schedule("report", { cron: "* * * * *" }, job);
-
-  await vi.advanceTimersByTimeAsync(20 * 60_000);
-  expect(job).toHaveBeenCalledTimes(20);
-  await locker.close();
 });

@@ -2,22 +2,17 @@
 import { describe, expect, test } from "vitest";
 import { memory } from "../../../../src/backends/memory.js";
 import type { BackendError } from "../../../../src/core/errors/errors.js";
-import { createLocker, type Locker } from "../../../../src/index.js";
-import { NO_JOB } from "../../../../src/jobs/rules/job-record.js";
+import { createLocker } from "../../../../src/index.js";
 import type { BackendSession } from "../../../../src/core/store/backend.js";
 import { outcomesOf } from "../../../../src/core/store/counted-batch.js";
-import { parseStoredJob } from "../../../../src/jobs/records/job-record-text.js";
 import type { Caller } from "../../../../src/core/store/caller.js";
 import { openSession } from "../../../../src/core/store/session.js";
 import type { Store } from "../../../../src/core/store/store.js";
-import { readJob } from "../../../../src/testing/conformance/one-record.js";
 import { createVirtualTime } from "../../../../src/testing/index.js";
 import { DEPLOYMENT } from "../../../conformance/virtual-context.js";
 import { localBatches, type BatchStyle } from "../../../simulation/batches.js";
 import { ALICE, BOB, proposal, putInService } from "../../../tools/kit.js";
 import { drain } from "../locker/stage.js";
-import { Replica } from "../../../../src/jobs/records/replica.js";
-import { createJobs } from "../../../../src/jobs/index.js";
 
 type Sound = ReturnType<typeof localBatches>;
 const KEYS = ["a", "b", "c", "d"];
@@ -37,10 +32,10 @@ async function setUp(
   const store: Store<unknown> = {
     ...inner,
     fast: undefined,
-    async read(kind, names, intent) {
+    async read(names, intent) {
       const { gate } = state;
       state.requests.push(`read ${names.length}`);
-      return inner.read(kind, names, intent).finally(() => gate);
+      return inner.read(names, intent).finally(() => gate);
     },
     write: (writes, condition) => (
       state.requests.push(`write ${writes.length}`),
@@ -159,14 +154,7 @@ describe("concurrent operations", () => {
   });
 });
 
-test.each<readonly [string, number, (locker: Locker, key: string, now: Date) => Promise<unknown>]>([
-  ["locks", 3, (locker, key) => locker.withLock(key, () => undefined)],
-  [
-    "jobs",
-    7,
-    (locker, name, scheduledAt) => createJobs(locker).runOnce(name, { scheduledAt }, () => undefined),
-  ],
-])("a locker runs 32 concurrent %s with %i requests", async (_, requests, run) => {
+test("a locker runs 32 concurrent locks with 3 requests", async () => {
   const time = createVirtualTime({ seed: 1, drain });
   const { backend, store, state } = await setUp(
     "counted",
@@ -180,9 +168,9 @@ test.each<readonly [string, number, (locker: Locker, key: string, now: Date) => 
   await Promise.all([locker.withLock("first", () => undefined), time.advance(60_000)]);
 
   state.requests.length = 0;
-  const running = Array.from({ length: 32 }, (_, i) => run(locker, `key-${i}`, new Date(system.wallMs())));
+  const running = Array.from({ length: 32 }, (_, i) => locker.withLock(`key-${i}`, () => undefined));
   await time.until(Promise.all(running), { limitMs: 1_000 });
-  expect(state.requests, state.requests.join()).toHaveLength(requests);
+  expect(state.requests, state.requests.join()).toHaveLength(3);
 });
 
 describe("a write whose outcome is unknown", () => {
@@ -220,64 +208,4 @@ describe("a write whose outcome is unknown", () => {
     expect(state.requests).toEqual(["read 4", "write 4"]);
     expect((await other.inspect("b")).lock?.owner).toBe(ALICE);
   });
-
-  test("is repeated if it merges a job record", async () => {
-    let batches = 0;
-    const { session, other } = await setUp("counted", (sound) => ({
-      write: async (writes, condition) =>
-        batches++ === 0 ? writes.map(() => "unknown") : sound.write(writes, condition),
-    }));
-    const record = { ...NO_JOB, claim: { scheduledMs: 1_000, revision: 1 } };
-    const merge = (name: string) =>
-      new Replica(session).merge(name, { record, claimAgeMs: 0, mustWrite: true });
-    await Promise.all(KEYS.map(merge));
-    expect((await new Replica(other).read("a")).record.claim).toEqual(record.claim);
-  });
-});
-
-describe("a job record that a replica has just read", () => {
-  const claimOf = (scheduledMs: number) => ({
-    record: { ...NO_JOB, claim: { scheduledMs, revision: scheduledMs } },
-    claimAgeMs: 0,
-    mustWrite: true,
-  });
-
-  test("is written twice without another read, but only for a second", async () => {
-    const { session, state } = await setUp("counted");
-    const replica = new Replica(session);
-    await replica.read("job");
-    await replica.merge("job", claimOf(1_000));
-    await replica.merge("job", claimOf(2_000));
-    state.nowMs += 1_001;
-    await replica.merge("job", claimOf(3_000));
-    expect(state.requests).toEqual(["read 1", "write 1", "write 1", "read 1", "write 1"]);
-  });
-
-  test("does not date a claim into the future after a read that was slow to arrive", async () => {
-    const { session, backend, state } = await setUp("counted");
-    const replica = new Replica(session);
-    const reading = replica.read("job");
-    state.nowMs += 700;
-    await reading;
-    await replica.merge("job", claimOf(1_000));
-
-    const { job } = await readJob(backend.open(DEPLOYMENT), "job", { mayLockForMs: undefined });
-    const stored = parseStoredJob(job?.value);
-    expect(stored.kind === "valid" && stored.job.claimedMs).toBeLessThanOrEqual(Date.now() + 1);
-  });
-
-  test.each([true, false])(
-    "never hides what another client has written since (mustWrite: %s)",
-    async (mustWrite) => {
-      const { session, other } = await setUp("counted");
-      const replica = new Replica(session);
-      await replica.merge("job", claimOf(1_000));
-      await replica.read("job");
-      await new Replica(other).merge("job", claimOf(2_000));
-
-      const merged = await replica.merge("job", { ...claimOf(1_000), mustWrite });
-      expect(merged.claim?.scheduledMs).toBe(2_000);
-      expect((await new Replica(other).read("job")).record.claim?.scheduledMs).toBe(2_000);
-    },
-  );
 });

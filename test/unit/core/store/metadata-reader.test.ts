@@ -49,16 +49,6 @@ test("a metadata record of this incarnation is kept, and its identity is the sam
   });
 });
 
-test("only the server's own clock corrects a data loss that is dated far into the future", () => {
-  const { metadata } = reader().read(readOf());
-  const dated = (since: number): Read<undefined> => readOf(formatMetadata({ ...metadata, since }));
-  const [plausible, farAhead] = [NOW_MS + ANY_DEPLOYMENT.quarantineMs, 2 * Date.now()];
-
-  expect(reader().read(dated(farAhead))).toMatchObject({ metadata: { since: NOW_MS }, isStored: false });
-  expect(reader().read(dated(plausible)).metadata.since).toBe(plausible);
-  expect(reader().read({ ...dated(farAhead), wall: undefined }).metadata.since).toBe(farAhead);
-});
-
 test.each(["incarnation", "membership", "pending"])(
   "the identity follows a change of the field %s alone",
   (field) => {

@@ -8,8 +8,6 @@ import { DEPLOYMENT } from "../../../conformance/virtual-context.js";
 import { localBatches } from "../../../simulation/batches.js";
 import { ALICE, grant, putInService } from "../../../tools/kit.js";
 
-const TO_READ = { mayLockForMs: undefined };
-
 /** Every kind of request, alone and in a batch. `round` makes the names new. */
 async function useEverything(session: BackendSession, round: number): Promise<void> {
   await putInService(session);
@@ -19,7 +17,6 @@ async function useEverything(session: BackendSession, round: number): Promise<vo
       const token = await grant(session, key);
       await session.extend({ key, owner: ALICE, ttlMs: 15_000, token, mayHeal: false });
       await session.release(key, ALICE);
-      await session.jobTexts.swap(key, "text", await session.jobTexts.read(key, TO_READ), undefined);
     });
     await Promise.allSettled(uses);
     await Promise.all(uses);

@@ -2,17 +2,12 @@
  * The parts of the stored format that the samples of the stores don't show. Before you edit an expectation,
  * read "Change the stored format" in CONTRIBUTING.md.
  */
-import { readFileSync } from "node:fs";
 import { expect, test, vi } from "vitest";
-import { parse } from "yaml";
 import { itemKeyOf } from "../../../../src/backends/memcached/store.js";
 import { hashedKey } from "../../../../src/backends/shared/hashed-key.js";
-import { jobFileName, jobFileOf } from "../../../../src/backends/shared/job-files.js";
 import { formatRecord, recordIn } from "../../../../src/core/store/record-text.js";
 import { fencingHeaders } from "../../../../src/guard/http.js";
 import { redisMarkKey } from "../../../../src/guard/redis.js";
-import { formatStoredJob, parseStoredJob } from "../../../../src/jobs/records/job-record-text.js";
-import { OUTCOMES } from "../../../../src/jobs/rules/job-record.js";
 import { addressIdsOf } from "../../../../src/core/locker/endpoint/address-ids.js";
 import { formatDetached } from "../../../../src/core/locker/hold/detached-lock.js";
 import { formatMembership, parseMembership } from "../../../../src/core/protocol/membership.js";
@@ -20,19 +15,14 @@ import { formatMetadata, parseMetadata } from "../../../../src/core/protocol/met
 import { longTtlMark, ownerSuffix } from "../../../../src/core/protocol/owner.js";
 import { addressOf, serverAt } from "../../../../src/core/store/address.js";
 import type { Locker } from "../../../../src/index.js";
-import { createJobs } from "../../../../src/jobs/index.js";
 import { DEPLOYMENT } from "../../../conformance/virtual-context.js";
-import { HOUR, LIMIT, world } from "../../jobs/world.js";
+import { createStage } from "../locker/stage.js";
 
-const JOB: unknown = parse(
-  readFileSync(new URL("../../../stores/format/job-record.yaml", import.meta.url), "utf8"),
-);
 const SLOTS = Array.from({ length: 16 }, (_, i) => `k#slot-${i + 1}`);
 const noWork = (): void => undefined;
 
 test.each<[string, (locker: Locker) => Promise<unknown>, readonly string[]]>([
   ["a multi-key lock", (locker) => locker.withLock(["k", "l"], noWork), ["k", "l"]],
-  ["a job", (locker) => createJobs(locker).runOnce("k", { everyMs: HOUR }, noWork), ["k"]],
   ["a leader", (locker) => locker.runAsLeader("k", {}, noWork), ["k"]],
   ["a writer", (locker) => locker.readWriteLock("k").withWrite(noWork), ["k#slot-gate", ...SLOTS]],
   [
@@ -41,13 +31,14 @@ test.each<[string, (locker: Locker) => Promise<unknown>, readonly string[]]>([
     ["k#permit-1", "k#permit-2"],
   ],
 ])("%s locks the same keys as ever", async (_, use, keys) => {
-  const { time, host, backends } = world("2027-01-20T03:00Z");
-  const backend = backends[0] ?? expect.fail("no backend");
+  const stage = createStage({ n: 1 });
+  const backend = stage.memoryBackends[0] ?? expect.fail("no backend");
   const store = { ...backend.open(DEPLOYMENT), fast: undefined, batches: undefined };
   const write = vi.spyOn(store, "write");
+  Object.assign(backend, { open: () => store });
 
-  await time.until(use(host(0, { backends: [{ ...backend, open: () => store }] }).locker), LIMIT);
-  const locks = write.mock.calls.flatMap(([writes]) => writes).filter(({ kind }) => kind === "lock");
+  await stage.wait(use(stage.client().locker));
+  const locks = write.mock.calls.flatMap(([writes]) => writes);
   expect(new Set(locks.map(({ name }) => name))).toEqual(new Set(keys));
 });
 
@@ -56,8 +47,6 @@ test("derives the same names and texts as ever", () => {
   expect(itemKeyOf("ql", "k".repeat(245))).toBe(`ql:k:${"k".repeat(245)}`);
   expect(itemKeyOf("ql", "k".repeat(246))).toBe("ql:h:IiWPo6SOGbA33OASH7bPSqaikEDQtbD-qwpl_ZoE65Y");
   expect(itemKeyOf("ql", "a b")).toBe("ql:h:yGh6CKpdbtIEQyj6aml6uOltw0KR6MIDSujDjm_MbWU");
-  expect(itemKeyOf("ql", "a b", "job")).toBe("ql:job-hash:yGh6CKpdbtIEQyj6aml6uOltw0KR6MIDSujDjm_MbWU");
-  expect([jobFileName("a/ü"), jobFileOf("{}", 7)]).toEqual(["a%2F%C3%BC.json", "{}\n7"]);
   expect(longTtlMark(60_000, 30_000) + ownerSuffix("web 1")).toBe("~60000:web%201");
   expect(formatDetached({ key: "k", owner: "5ec2e7" })).toBe("ql1.NWVjMmU3IGs.b2f38f6a");
   expect(redisMarkKey("cart:{7}")).toBe("{7}:quorum-lock-mark:cart:{7}");
@@ -75,7 +64,7 @@ test("derives the same member ids as ever for remote, local and shared addresses
 
 test("reads and writes every field of a metadata record", () => {
   const text =
-    "ql1 v.run.0.c0ffee 30000 9000 d/2.0/a/a/1 d/3.c/pending/a.b/2/was:a 7 5000 length=33000 before=e startup";
+    "ql1 v.run.0.c0ffee 30000 9000 d/2.0/a/a/1 d/3.c/pending/a.b/2/was:a 7 length=33000 before=e startup";
   const metadata = {
     incarnation: "v.run.0.c0ffee",
     maxValidityMs: 30_000,
@@ -83,7 +72,6 @@ test("reads and writes every field of a metadata record", () => {
     membership: "d/2.0/a/a/1",
     pending: "d/3.c/pending/a.b/2/was:a",
     ballot: 7n,
-    since: 5_000,
     quarantineMs: 33_000,
     deploymentBefore: "e",
     isStartup: true,
@@ -111,16 +99,4 @@ test("reads and writes every field of a lock record, and refuses any other", () 
   const record = { lock: { owner: "o", fence: 6n, expiresAt: 8 }, counter: 7n, retainUntil: 9 };
   expect([recordIn(text)?.value, formatRecord("k", record)]).toEqual([record, text]);
   expect(recordIn(text.replace("{", '{"readers":2,'))).toBeUndefined();
-});
-
-test("reads and writes every field of a job record, and refuses any other", () => {
-  const text = JSON.stringify(JOB);
-  const parsed = parseStoredJob(text);
-  expect(parsed.kind === "valid" ? JSON.parse(formatStoredJob(parsed.job)) : parsed).toEqual(JOB);
-  expect(OUTCOMES.join()).toBe("running,interrupted,skipped,handed-over,timed-out,failed,succeeded");
-
-  for (const { index } of text.matchAll(/}/g)) {
-    const newer = `${text.slice(0, index)},"priority":1${text.slice(index)}`;
-    expect(parseStoredJob(newer).kind, newer).toBe("newer-format");
-  }
 });

@@ -6,7 +6,6 @@ import { createStage, startedClient, startedStage, type Client } from "../../cor
 import { createSdk, seriesOf, type Series } from "./collected.js";
 import { tryWithDetails } from "../../../tools/try-with-details.js";
 import { OBSERVE } from "../../../../src/core/locker/report/events.js";
-import { createJobs } from "../../../../src/jobs/index.js";
 
 const ACQUIRED = "dlock_lock_acquired_total";
 const RELEASED = "dlock_lock_released_total";
@@ -211,9 +210,6 @@ test("several lockers share one page, which can be stopped", async () => {
   const acquire = (key: string): Promise<unknown> =>
     stage.wait(Promise.all(clients.map(({ locker }, i) => locker.acquire(`${key}${i}`))));
   await acquire("a");
-  for (const { locker } of clients)
-    await createJobs(locker).schedule("report", { cron: "0 3 * * *" }, () => undefined);
-  expect(page.text().match(/^dlock_job_running.*report/gm)).toHaveLength(1);
   page.stop();
   await acquire("b");
   expect(seriesOf(page.text())).toMatchObject({ [ACQUIRED]: 2, dlock_lock_leases: 4 });

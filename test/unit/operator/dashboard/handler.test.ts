@@ -7,7 +7,6 @@ import { memory } from "../../../../src/backends/memory.js";
 import { createDashboard, type DashboardOptions } from "../../../../src/operator/dashboard/index.js";
 import { createLocker } from "../../../../src/index.js";
 import { faulty } from "../../../../src/testing/index.js";
-import { createJobs } from "../../../../src/jobs/index.js";
 import { send } from "../../../tools/dashboard-client.js";
 import { useVirtualProcess } from "../../core/locker/virtual-process.js";
 
@@ -18,12 +17,12 @@ async function serve(listener: RequestListener): Promise<URL> {
   return new URL(`http://127.0.0.1:${(server.address() as AddressInfo).port}/locks/`);
 }
 
-/** A host that schedules "report". Each instance of the application has its own locker. */
+/** A host that holds "report". Each instance of the application has its own locker. */
 async function deploy() {
   const time = useVirtualProcess();
   const shared = memory({ clock: time.backendClock() });
   const host = createLocker({ backends: [shared], system: time.process() });
-  await createJobs(host).schedule("report", { cron: "0 0 29 2 *" }, () => undefined);
+  await time.until(host.acquire("report", { keepAlive: true }), { limitMs: 60_000 });
   await time.advance(60_000);
 
   async function instance(authorize: (request: IncomingMessage) => unknown = () => true) {

@@ -13,7 +13,6 @@ import {
   parseMembership,
   type StoredMembership,
 } from "../../../../../src/core/protocol/membership.js";
-import { createJobs } from "../../../../../src/jobs/index.js";
 import {
   ANY_DEPLOYMENT,
   createStage,
@@ -473,40 +472,6 @@ describe("changeServers()", () => {
     await stage.wait(left.admin.changeServers({ othersAreStopped: true }));
     await stage.wait(left.withLock("job", () => undefined));
     expect((await stage.wait(left.admin.planServerChange())).steps).toEqual([]);
-  });
-
-  test("copies the jobs again if a new server fails briefly", async () => {
-    const { stage, old } = await oneInUse(2);
-    await stage.wait(
-      createJobs(old.locker)
-        .runOnce("report", { everyMs: 1_000 }, () => undefined)
-        .catch(() => undefined),
-    );
-
-    const [, joining] = stage.memoryBackends as readonly [MemoryBackend, MemoryBackend];
-    const { open } = joining;
-    let failures = 0;
-    const reset = new BackendError("BACKEND_DISCONNECTED", { backend: joining.name, detail: "reset" });
-    const openFlaky: MemoryBackend["open"] = (deployment) => {
-      const store = open(deployment);
-      return {
-        ...store,
-        write: (writes, condition) =>
-          writes[0].kind === "job" && ++failures <= 4
-            ? Promise.reject(reset)
-            : store.write(writes, condition),
-      };
-    };
-    Object.assign(joining, { open: openFlaky });
-
-    const states: string[] = [];
-    await change(stage, stage.client(QUICK), {
-      without: ["b1"],
-      onProgress: ({ state }) => states.push(state),
-    });
-    expect(states).not.toContain("uncopied");
-    const jobs = createJobs(stage.client({ ...QUICK, of: [1] }).locker);
-    expect(await stage.wait(jobs.get("report"))).toMatchObject({ state: "succeeded" });
   });
 
   test("gives up if a member stays silent", async () => {

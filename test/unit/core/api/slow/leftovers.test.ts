@@ -1,9 +1,6 @@
 /** What a call leaves behind while its locker lives on: every call, with every way to end. */
 import { describe, expect, test } from "vitest";
 import type { Lease, Locker } from "../../../../../src/index.js";
-import { parseCron } from "../../../../../src/jobs/run/cron.js";
-import { createJobs } from "../../../../../src/jobs/index.js";
-import { NEVER, sleep } from "../../../../../src/core/locker/time/interruption.js";
 import { createStage, startedClient } from "../../locker/stage.js";
 import { watchedLocker } from "../watched-locker.js";
 
@@ -23,7 +20,6 @@ interface Call {
   readonly lacks?: readonly (keyof Options)[];
 }
 
-const NEVER_DUE = "0 0 1 1 *";
 const LONG_MS = 600_000;
 /**
  * Long enough for a few round trips, and shorter than the deadlines whose timers must have been cancelled.
@@ -115,25 +111,9 @@ const CALLS: Readonly<Record<string, Call>> = {
     run: (locker, key, { signal }, job) => locker.runAsLeader(key, { signal }, job),
     lacks: ["callbackTimeoutMs", "waitMs"],
   },
-  runOnce: {
-    run: (locker, key, { callbackTimeoutMs: timeoutMs, ...options }, job) =>
-      createJobs(locker).runOnce(key, { ...options, timeoutMs, everyMs: LONG_MS }, job),
-  },
-  "schedule, trigger and stop": {
-    async run(locker, key, { callbackTimeoutMs: timeoutMs }, job) {
-      const scheduled = await createJobs(locker).schedule(key, { cron: NEVER_DUE, timeoutMs }, job);
-      // A new job stores its schedule in the background, after a random delay. `stop` doesn't wait for that
-      // write.
-      while ((await createJobs(locker).get(key))?.cron === undefined);
-      await scheduled.trigger().finally(() => scheduled.stop());
-    },
-    lacks: ["signal", "waitMs"],
-  },
 };
 
 async function setUp() {
-  // Loading croner takes real time.
-  await parseCron({ cron: NEVER_DUE, timeZone: "UTC" });
   const stage = createStage();
   const other = (await startedClient(stage, { ttlMs: 30_000 })).locker;
   const watched = watchedLocker(stage);
@@ -218,10 +198,6 @@ describe.each(Object.entries(CALLS))("%s", (_, call) => {
 const OTHER_CALLS: Readonly<Record<string, (world: World, key: string) => Promise<unknown>>> = {
   "detach and releaseDetached": async ({ locker }, key) =>
     locker.releaseDetached(await (await locker.acquire(key, { ttlMs: 3_000 })).detach()),
-  async "runOnce of a run that is done"({ locker, other }, key) {
-    for (const each of [other, locker])
-      await createJobs(each).runOnce(key, { everyMs: LONG_MS, waitMs: 0 }, () => undefined);
-  },
   isLocked: ({ locker }, key) => locker.isLocked(key),
   getHolder: ({ locker, other }, key) => other.withLock(key, () => locker.getHolder(key)),
   inspect: ({ locker }, key) => locker.admin.inspect(key),
@@ -230,19 +206,10 @@ const OTHER_CALLS: Readonly<Record<string, (world: World, key: string) => Promis
   },
   checkReadiness: ({ locker }) => locker.checkReadiness(),
   checkHealth: ({ locker }) => locker.admin.checkHealth(),
-  job: ({ locker }, key) => createJobs(locker).get(key),
-  jobs: ({ locker }) => createJobs(locker).list(),
   raiseToken: ({ locker }, key) => locker.admin.raiseToken(key, 1_900_000_000_000_000),
   async forceRelease({ locker, other }, key) {
     await other.acquire(key);
     await locker.admin.forceRelease(key);
-  },
-  async forgetJob({ locker, other, system }, key) {
-    const scheduled = await createJobs(other).schedule(key, { cron: NEVER_DUE }, () => undefined);
-    // The schedule is stored in the background.
-    await sleep(system, 10_000, NEVER);
-    await scheduled.stop();
-    await createJobs(locker).forget(key);
   },
 };
 
@@ -374,7 +341,6 @@ async function play(world: World, key: string, call: Call, ending: Ending): Prom
 
   await world.wait(Promise.resolve(blocking));
   expect(locker.status()).toMatchObject({ leases: 0, waiters: 0 });
-  expect(createJobs(locker).status()).toEqual([]);
   if (ending.hasOutage !== true)
     expect(await world.wait(lockedKeys(other)), "locks on the servers").toEqual([]);
 }

@@ -6,7 +6,6 @@ import { promisify } from "node:util";
 import { DrizzleQueryError } from "drizzle-orm/errors";
 import { describe, expect, test } from "vitest";
 import { describeError, describeStack } from "../../../../../src/core/errors/errors.js";
-import { createJobs } from "../../../../../src/jobs/index.js";
 import { startedStage } from "../../locker/stage.js";
 
 const SECRET = "CORRECT-HORSE";
@@ -92,16 +91,12 @@ test.each(FAILURES)("%s", async (_, fail, reason) => {
   expect(String(error)).toContain(SECRET);
 
   const { stage, locker, events } = await startedStage();
-  const running = createJobs(locker).runOnce(
-    "job",
-    { everyMs: 60_000, retries: 1 },
-    throwing(error as Error),
-  );
-  expect(await stage.error(running)).toBe(error);
+  void locker.runAsLeader("key", throwing(error as Error)).catch(() => undefined);
+  await stage.time.advance(100);
 
-  const job = await stage.wait(createJobs(locker).get("job"));
-  expect(job?.lastRun?.reason).toContain(reason);
-  expect(JSON.stringify([job, events("warning")[0]?.message, describeStack(error)])).not.toContain(SECRET);
+  const message = events("warning")[0]?.message;
+  expect(message).toContain(reason);
+  expect(JSON.stringify([message, describeStack(error)])).not.toContain(SECRET);
 });
 
 test.each([

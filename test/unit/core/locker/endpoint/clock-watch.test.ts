@@ -1,6 +1,5 @@
 /** A running locker warns about each wrong clock once. */
 import { expect, test } from "vitest";
-import { createJobs } from "../../../../../src/jobs/index.js";
 import { createStage, startedStage, type Client, type Stage } from "../stage.js";
 
 const HOUR = 3_600_000;
@@ -8,7 +7,7 @@ const ADVICE = "; synchronize it with NTP (chrony, ntpd)";
 
 async function warningsOf(stage: Stage, host: Client): Promise<readonly string[]> {
   for (let i = 0; i < 3; i++) {
-    await stage.wait(createJobs(host.locker).runOnce("nightly", { everyMs: HOUR }, () => undefined));
+    await stage.wait(host.locker.withLock("nightly", () => undefined));
     await stage.time.advance(HOUR);
   }
   return host.events("warning").map(({ message }) => message);

@@ -1,8 +1,4 @@
 import { expect, test } from "vitest";
-import { BackendError } from "../../../../../src/index.js";
-import { createJobs } from "../../../../../src/jobs/index.js";
-import type { Backend } from "../../../../../src/core/store/backend.js";
-import { createStage, startedClient } from "../stage.js";
 import { itReportsHealthTruthfully, SETTLE_MS, setUp } from "./health.cases.js";
 
 itReportsHealthTruthfully(25);
@@ -93,26 +89,4 @@ test("an outage is reported again when its cause turns out to need an operator",
   }
   expect(events("backendError").map(({ error }) => error.detail)).toEqual(["it is dead", "it is full"]);
   expect(events("warning").filter(({ code }) => code === "BACKEND_NOT_VOTING")).toHaveLength(2);
-});
-
-test("a backend that has no room for a job record doesn't recover by answering reads", async () => {
-  const stage = createStage();
-  const backend = stage.memoryBackends[0] as Backend;
-  const { open } = backend;
-  const full = new BackendError("BACKEND_OUT_OF_MEMORY", { backend: "b1", detail: "it is full" });
-  const openFull: Backend["open"] = (deployment) => {
-    const store = open(deployment);
-    return {
-      ...store,
-      write: (writes, condition) =>
-        writes[0].kind === "job" ? Promise.reject(full) : store.write(writes, condition),
-    };
-  };
-  Object.assign(backend, { open: openFull });
-  const { locker } = await startedClient(stage);
-
-  await createJobs(locker).schedule("job", { cron: "0 0 29 2 *" }, () => undefined);
-  await stage.time.advance(30_000);
-  await stage.wait(locker.admin.inspect("job"));
-  expect(locker.status().backends[0]?.state).toBe("faulty");
 });

@@ -2,7 +2,6 @@
 import { describe, expect, test } from "vitest";
 import { OutcomeUnknownError, RolledBackError } from "../../../../../src/core/errors/errors.js";
 import type { Locker } from "../../../../../src/index.js";
-import { createJobs } from "../../../../../src/jobs/index.js";
 import { startedStage } from "../stage.js";
 
 const LIMIT = { callbackTimeoutMs: 100 };
@@ -14,8 +13,6 @@ const CALLS: Readonly<
   "a reentrant lock": (locker, callback) => locker.withLock("inner", { ...LIMIT, reentrant: true }, callback),
   "several keys": (locker, callback) => locker.withLock(["a", "b"], LIMIT, callback),
   "a semaphore": (locker, callback) => locker.semaphore("outer", { permits: 2 }).withPermit(LIMIT, callback),
-  "a job": (locker, callback) =>
-    createJobs(locker).runOnce("outer", { timeoutMs: LIMIT.callbackTimeoutMs, everyMs: 3_600_000 }, callback),
 };
 
 describe.each(Object.entries(CALLS))("the timeout of %s", (_, call) => {

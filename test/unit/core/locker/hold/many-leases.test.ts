@@ -281,7 +281,7 @@ describe("a renewer with a thousand leases", () => {
     bench.process.stall(500);
     await bench.time.advance(500.5);
     expect(bench.timers()).toBeGreaterThan(0);
-    for (const lease of bench.renewer.leases()) lease.lose("expired", 0);
+    for (const lease of bench.renewer.leases()) lease.lose("expired");
     bench.renewer.stop();
     expect(bench.timers()).toBe(0);
     const sent = bench.sent.length;

@@ -1,15 +1,14 @@
 /** A client whose namespace or settings differ from those of the deployment is told so. */
 import { describe, expect, test } from "vitest";
+import { rejectOtherSettings } from "../../../../../src/core/locker/query/stored-settings.js";
 import { memory } from "../../../../../src/backends/memory.js";
 import { QuorumLocker } from "../../../../../src/core/api/quorum-locker.js";
 import { createLocker, type Locker } from "../../../../../src/index.js";
 import { addressOf } from "../../../../../src/core/store/address.js";
 import { diagnose, findingsOf } from "../../../../../src/operator/diagnosis/diagnose.js";
-import { createJobs } from "../../../../../src/jobs/index.js";
 import { createStage, makeVolatile, startedClient, type Client, type Stage } from "../stage.js";
 
 const COMPARE = /compare this client's prefix, keyPrefix, table, collection and database/;
-const EVERY_MINUTE = { cron: "* * * * *" };
 
 async function inUse(n = 3): Promise<Stage> {
   const stage = createStage({ n });
@@ -99,58 +98,53 @@ describe("a quorum that differs from the stored one", () => {
   });
 });
 
-describe("schedule", () => {
-  /** Loads croner first, which takes real time. */
-  async function schedule(stage: Stage, { locker }: Client, job = (): void => undefined): Promise<unknown> {
-    await (await createJobs(createStage().client().locker).schedule("first", EVERY_MINUTE, job)).stop();
-    return stage.wait(createJobs(locker).schedule("report", EVERY_MINUTE, job));
+describe("the start of a process", () => {
+  function start(stage: Stage, { locker, process }: Client): Promise<void> {
+    return stage.wait(rejectOtherSettings(QuorumLocker.coreOf(locker).resolved, process));
   }
 
-  test("rejects if the servers store another maxValidityMs, and leaves no job behind", async () => {
+  test("fails if distant servers store another maxValidityMs", async () => {
     const stage = await inUse();
     const client = stage.client({ maxValidityMs: 10_000 });
     for (const link of client.links) link.setDelay({ toMs: [200, 200], backMs: [200, 200] });
     const mismatch = { code: "DEPLOYMENT_MISMATCH", message: expect.stringContaining("maxValidityMs 60000") };
-    await expect(schedule(stage, client)).rejects.toMatchObject(mismatch);
-    await expect(schedule(stage, client)).rejects.toMatchObject(mismatch);
+    await expect(start(stage, client)).rejects.toMatchObject(mismatch);
     expect(await stage.atRest()).toBe(true);
   });
 
-  test("rejects if the only server that replies stores other settings", async () => {
+  test("fails if the only server that replies stores other settings", async () => {
     const stage = await inUse();
     const client = stage.client({ restartGuard: "off" });
     for (const link of client.links.slice(1)) link.kill();
-    await expect(schedule(stage, client)).rejects.toMatchObject({ code: "DEPLOYMENT_MISMATCH" });
+    await expect(start(stage, client)).rejects.toMatchObject({ code: "DEPLOYMENT_MISMATCH" });
   });
 
-  test.for(["kill", "hang"] as const)("resolves within four seconds if all servers %s", async (fault) => {
+  test.for(["kill", "hang"] as const)("succeeds within four seconds if all servers %s", async (fault) => {
     const stage = await inUse();
     const client = stage.client({ maxValidityMs: 10_000 });
     for (const link of client.links) link[fault]();
     const startedMs = stage.time.trueMs();
-    await schedule(stage, client);
+    await start(stage, client);
     expect(stage.time.trueMs() - startedMs).toBeLessThanOrEqual(4_000);
   });
 
-  test("resolves if a single stray server stores other settings", async () => {
+  test("succeeds if a single stray server stores other settings", async () => {
     const stage = await inUse();
     await stage.wait(stage.client({ of: [0], maxValidityMs: 10_000 }).locker.admin.quarantine("b1"));
-    await expect(schedule(stage, stage.client())).resolves.toMatchObject({ name: "report" });
+    await expect(start(stage, stage.client())).resolves.toBeUndefined();
   });
+});
 
-  test("runs the job with a new maxValidityMs after the steps in docs/reference/configuration.md", async () => {
-    const stage = await inUse();
-    for (const name of ["b1", "b2", "b3"]) {
-      const { locker } = stage.client({ maxValidityMs: 10_000 });
-      await stage.wait(locker.admin.quarantine(name));
-      await stage.wait(locker.close());
-    }
+test("a new maxValidityMs works after the steps in docs/reference/configuration.md", async () => {
+  const stage = await inUse();
+  for (const name of ["b1", "b2", "b3"]) {
+    const { locker } = stage.client({ maxValidityMs: 10_000 });
+    await stage.wait(locker.admin.quarantine(name));
+    await stage.wait(locker.close());
+  }
 
-    let runs = 0;
-    await schedule(stage, stage.client({ maxValidityMs: 10_000 }), () => void runs++);
-    await stage.time.advance(180_000);
-    expect(runs).toBeGreaterThanOrEqual(2);
-  });
+  const { locker } = stage.client({ maxValidityMs: 10_000 });
+  expect(await stage.wait(locker.withLock("report", { waitMs: 120_000 }, () => "ran"))).toBe("ran");
 });
 
 describe("a client that allows for worse clocks than the one that started a quarantine", () => {

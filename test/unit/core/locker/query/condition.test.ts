@@ -17,7 +17,6 @@ import {
   startedStage,
   type Stage,
 } from "../stage.js";
-import { createJobs } from "../../../../../src/jobs/index.js";
 
 const SLOW_LOGIN = stuckDialFault("b1", "still waiting for the login", undefined);
 const WRONG_PASSWORD = new BackendError("BACKEND_AUTH", { backend: "b1", detail: "wrong password" });
@@ -31,36 +30,6 @@ test("an error names mixed causes first, and the healthy backend last", async ()
   expect(message).toMatch(
     /^no quorum for lock "k" \(.*\): b2: connection refused; b3: timed out.*; b1 granted;/,
   );
-});
-
-test("an outage causes one warning about jobs, however many are scheduled", async () => {
-  const { stage, locker, links } = await startedStage();
-  const warnings: string[] = [];
-  locker.on("warning", ({ message }) => warnings.push(message));
-  for (const link of links) link.kill();
-
-  const jobs = ["a", "b", "c"].map((name) =>
-    createJobs(locker).schedule(name, { cron: "0 0 29 2 *" }, () => undefined),
-  );
-  await Promise.all(jobs);
-  await stage.time.advance(60_000);
-  expect(warnings).toEqual([
-    ...links.map(({ name }) => expect.stringContaining(`${name} is not voting`)),
-    expect.stringMatching(/^scheduled jobs are on hold: no quorum: b1.*: connection refused/),
-  ]);
-});
-
-test("a second outage with the same cause gets its own warning", async () => {
-  const { stage, locker, links, events } = await startedStage();
-  await createJobs(locker).schedule("a", { cron: "0 0 29 2 *" }, () => undefined);
-
-  for (const outages of [1, 2]) {
-    for (const link of links) link.kill();
-    await stage.time.advance(7_200_000);
-    expect(events("warning").filter(({ code }) => code === "JOB_NO_QUORUM")).toHaveLength(outages);
-    for (const link of links) link.revive();
-    await stage.time.advance(600_000);
-  }
 });
 
 test("a leader candidate is told of a cause that turns up after the first warning", async () => {

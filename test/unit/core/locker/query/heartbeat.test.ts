@@ -19,9 +19,9 @@ test("a heartbeat whose connection is replaced is repeated at once, not at the n
       const store = server.open(deployment);
       return {
         ...store,
-        async read(kind, keys, intent) {
+        async read(keys, intent) {
           if (keys.length === 0) probedAtMs.push(time.trueMs());
-          if (!losesNextProbe) return store.read(kind, keys, intent);
+          if (!losesNextProbe) return store.read(keys, intent);
           losesNextProbe = false;
           throw new BackendError("BACKEND_TIMEOUT", { backend: "a", detail: "its connection was abandoned" });
         },
@@ -48,9 +48,9 @@ test("a volatile backend is probed although another request to it hangs", async 
       const store = server.open(deployment);
       return {
         ...store,
-        read(kind, keys, intent) {
+        read(keys, intent) {
           if (keys.length === 0) probes++;
-          return keys[0] === "hung" ? new Promise(() => undefined) : store.read(kind, keys, intent);
+          return keys[0] === "hung" ? new Promise(() => undefined) : store.read(keys, intent);
         },
       };
     },

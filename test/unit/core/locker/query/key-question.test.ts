@@ -121,11 +121,11 @@ test("doesn't trust a backend that loses its data between the two requests", asy
     const store = open(deployment);
     return {
       ...store,
-      async read(kind, keys, intent) {
-        if (keys.length === 0) return store.read(kind, keys, intent);
+      async read(keys, intent) {
+        if (keys.length === 0) return store.read(keys, intent);
         await stage.time.sleep(10);
         first?.restart("lost");
-        return store.read(kind, keys, intent);
+        return store.read(keys, intent);
       },
     };
   };

@@ -1,7 +1,6 @@
 /** A default wait outlasts a quarantine (`src/core/locker/time/wait.ts`). */
 import { expect, test } from "vitest";
 import type { Locker } from "../../../../../src/index.js";
-import { createJobs } from "../../../../../src/jobs/index.js";
 import { startedStage } from "../stage.js";
 import { tryWithDetails } from "../../../../tools/try-with-details.js";
 
@@ -25,10 +24,6 @@ const CALLS: Readonly<Record<string, (locker: Locker) => Promise<unknown>>> = {
   "a large semaphore": (locker) => locker.semaphore("k", { permits: 20 }).withPermit(job),
   withRead: (locker) => locker.readWriteLock("k").withRead(job),
   withWrite: (locker) => locker.readWriteLock("k").withWrite(job),
-  async runOnce(locker) {
-    const outcome = await createJobs(locker).runOnce("k", { everyMs: 3_600_000 }, job);
-    if ("error" in outcome) throw outcome.error;
-  },
 };
 
 test.each(Object.entries(CALLS))("%s waits out a restart, as do the calls behind it", async (_, call) => {
@@ -85,17 +80,3 @@ test.each([
     expect(Math.abs((await stage.lasting(locker.acquire("k", { ttlMs }))) - waitMs)).toBeLessThan(100);
   },
 );
-
-test("a run that waits for an earlier one on its host outlasts a restart too", async () => {
-  const { stage, locker } = await startedStage({ n: 1, ...DEFAULTS });
-  const hanging = createJobs(locker).runOnce("k", { everyMs: 1_000 }, () => stage.time.sleep(45_000));
-  hanging.catch(() => undefined);
-  await stage.time.advance(100);
-  await stage.wait(locker.admin.forceRelease("k"));
-  await stage.time.advance(10_000);
-
-  const next = createJobs(locker).runOnce("k", { everyMs: 1_000 }, job);
-  stage.memoryBackends[0]?.restart("kept");
-  await stage.wait(locker.withLock("other", job));
-  expect(await stage.wait(next)).toMatchObject({ ran: true });
-});

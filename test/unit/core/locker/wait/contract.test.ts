@@ -2,7 +2,6 @@
 import { describe, expect, test } from "vitest";
 import { BackendError, type Locker, type QuorumLockError } from "../../../../../src/index.js";
 import type { Backend } from "../../../../../src/core/store/backend.js";
-import { createJobs } from "../../../../../src/jobs/index.js";
 import { createStage, makeVolatile, startedClient, type Client, type Stage } from "../stage.js";
 
 const DEFAULTS = { ttlMs: undefined, maxValidityMs: undefined, waitMs: undefined } as const;
@@ -15,10 +14,6 @@ const CALLS: Readonly<Record<string, Call>> = {
   "a semaphore": (locker, options) => locker.semaphore("k", { permits: 1 }).withPermit(options, job),
   "a reader": (locker, options) => locker.readWriteLock("k").withRead(options, job),
   "a writer": (locker, options) => locker.readWriteLock("k").withWrite(options, job),
-  runOnce: async (locker, options) => {
-    const outcome = await createJobs(locker).runOnce("k", { everyMs: 60_000, ...options }, job);
-    return outcome.ran ? "ran" : outcome.reason.replace("no-quorum", "NO_QUORUM");
-  },
 };
 
 const codeOf = (call: Promise<unknown>): Promise<unknown> => call.catch(({ code }: QuorumLockError) => code);
@@ -40,7 +35,7 @@ function withFailingReleases({ memoryBackends, time }: Stage): (forMs: number) =
         ...store,
         fast: undefined,
         write: ([write], condition) =>
-          write.kind === "lock" && write.value.lock === undefined && time.trueMs() < untilMs
+          write.value.lock === undefined && time.trueMs() < untilMs
             ? Promise.reject(new BackendError("BACKEND_REFUSED", { backend: name, detail: "no releases" }))
             : store.write([write], condition),
       };
@@ -82,8 +77,8 @@ describe.each(Object.entries(CALLS))("%s", (name, call) => {
     },
   );
 
-  // Only a writer and a job have a second step.
-  test.each(/writer|runOnce/.test(name) ? [0, 2.5] : [0])(
+  // Only a writer has a second step.
+  test.each(name === "a writer" ? [0, 2.5] : [0])(
     "ends at its signal if the servers hang after %s ms, and leaves no lock behind",
     async (hangsAfterMs) => {
       const stage = createStage();

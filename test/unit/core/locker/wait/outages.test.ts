@@ -1,7 +1,6 @@
 /** A call may only report its key as held, or skip its job, if a quorum has replied. */
 import { assert, describe, expect, test } from "vitest";
 import { QuarantinedError, type Locker, type QuorumLockError } from "../../../../../src/index.js";
-import { createJobs } from "../../../../../src/jobs/index.js";
 import { createStage, startedClient, type Client, type Stage } from "../stage.js";
 
 const job = (): string => "ran";
@@ -15,13 +14,6 @@ const CALLS: Readonly<Record<string, Call>> = {
   semaphore: (locker, waitMs) => locker.semaphore("k", { permits: 1 }).withPermit({ waitMs }, job),
   reader: (locker, waitMs) => locker.readWriteLock("k").withRead({ waitMs }, job),
   writer: (locker, waitMs) => locker.readWriteLock("k").withWrite({ waitMs }, job),
-  runOnce: (locker, waitMs) =>
-    createJobs(locker)
-      .runOnce("k", { everyMs: 60_000, waitMs }, job)
-      .then((outcome) => {
-        if (outcome.ran) return "ran";
-        return outcome.reason === "no-quorum" ? "NO_QUORUM" : outcome.reason;
-      }),
 };
 
 const codeOf = (call: Promise<unknown>): Promise<unknown> => call.catch(({ code }: QuorumLockError) => code);

@@ -8,7 +8,6 @@ import { memory } from "../../../../../src/backends/memory.js";
 import { createLocker, type Lease, type Locker, type Logger } from "../../../../../src/index.js";
 import { observeLocker } from "../../../../../src/core/locker/report/events.js";
 import { faulty } from "../../../../../src/testing/index.js";
-import { createJobs } from "../../../../../src/jobs/index.js";
 import { eventually } from "../../../../tools/kit.js";
 import { trackRequests } from "../../../../tools/track-requests.js";
 
@@ -34,19 +33,6 @@ const CALLS: Readonly<Record<string, (locker: Locker, key: string, job: Job) => 
       job(lease).finally(() => stopping.abort()),
     );
   },
-  runOnce: (locker, key, job) => createJobs(locker).runOnce(key, { everyMs: 60_000 }, job),
-  async schedule(locker, key, job) {
-    let hasRun = false;
-    const scheduled = await createJobs(locker).schedule(
-      key,
-      { cron: "* * * * * *", ifUnknown: "run" },
-      async (run) => {
-        await scheduled.stop();
-        await job(run).finally(() => (hasRun = true));
-      },
-    );
-    await eventually("the run", async () => hasRun);
-  },
 };
 
 const request = new AsyncLocalStorage<string>();
@@ -61,9 +47,7 @@ function setUp() {
     note(event, key ?? job ?? "");
   const logger = { debug: log, info: log, warn: log, error: log } as Logger;
 
-  const locker = request.run("first", () =>
-    createLocker({ backends: [backend], ttlMs: 1_000, maxBlockMs: 0, logger }),
-  );
+  const locker = request.run("first", () => createLocker({ backends: [backend], ttlMs: 1_000, logger }));
   observeLocker(locker, {
     acquired: ({ key }) => note("span started", key),
     failed: (key) => note("span failed", key),

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { cut, shortened, widthOf, wrapped } from "../../../../../src/operator/cli/output/layout.js";
+import { shortened, widthOf, wrapped } from "../../../../../src/operator/cli/output/layout.js";
 
 const FLAG = "🇩🇪";
 const FAMILY = "👨\u200d👩\u200d👧";
@@ -16,7 +16,6 @@ test.each([
 
 test.each([FLAG, FAMILY])("%s is never split", (emoji) => {
   expect(shortened(emoji.repeat(9), 7)).toBe(`${emoji}…${emoji}${emoji}`);
-  expect(cut(`\x1b[31m${emoji.repeat(9)}\x1b[39m`, 6)).toBe(`\x1b[31m${emoji}${emoji}\x1b[39m…`);
 });
 
 test("wrapping counts columns, includes the indent, and keeps a long word whole", () => {

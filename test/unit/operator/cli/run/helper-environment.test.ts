@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { helperEnvironment } from "../../../../../src/core/locker/renewal-worker/helper-environment.js";
+import { helperEnvironment } from "../../../../../src/operator/cli/run/helper-environment.js";
 
 const YARN = "--require /app/.pnp.cjs --experimental-loader file:///app/.pnp.loader.mjs";
 

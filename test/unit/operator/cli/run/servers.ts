@@ -6,7 +6,7 @@ import { memory } from "../../../../../src/backends/memory.js";
 import { BackendError } from "../../../../../src/core/errors/errors.js";
 import type { LockRecord, StoredLock } from "../../../../../src/core/protocol/lock-record.js";
 import type { Backend } from "../../../../../src/core/store/backend.js";
-import type { FastPath, RecordKind, Store } from "../../../../../src/core/store/store.js";
+import type { FastPath, Store } from "../../../../../src/core/store/store.js";
 import { faulty } from "../../../../../src/testing/faulty-backend.js";
 import type { VirtualProcess } from "../../../../../src/testing/virtual-process.js";
 import type { VirtualTime } from "../../../../../src/testing/virtual-time.js";
@@ -53,7 +53,7 @@ export function createServer(name: string, time: VirtualTime, client: VirtualPro
     const fast = store.fast as FastPath;
     return {
       ...store,
-      read: (kind, names, intent) => carry(names[0], () => store.read(kind, names, intent)),
+      read: (names, intent) => carry(names[0], () => store.read(names, intent)),
       write: (writes, condition) => carry(writes[0].name, () => store.write(writes, condition)),
       fast: {
         ...fast,
@@ -72,14 +72,6 @@ export function createServer(name: string, time: VirtualTime, client: VirtualPro
   );
   remote.setDelay({ toMs: [1, 5], backMs: [1, 5] });
 
-  /** Includes the reads that never arrive. */
-  const kindsRead = new Set<RecordKind>();
-  const openRemote = remote.open.bind(remote);
-  remote.open = (deployment) => {
-    const store = openRemote(deployment);
-    return { ...store, read: (kind, ...rest) => (kindsRead.add(kind), store.read(kind, ...rest)) };
-  };
-
   function erase(key: string): void {
     const record = records.get(key);
     if (record?.lock === undefined) return;
@@ -90,7 +82,6 @@ export function createServer(name: string, time: VirtualTime, client: VirtualPro
 
   return {
     name,
-    kindsRead,
     /** For clients that no fault affects. */
     direct,
     /** For `quorum-lock run`. */

@@ -46,7 +46,6 @@ export interface History {
   readonly exitCode: number | undefined;
   /** Whether quorum-lock has claimed that it could not kill a process. */
   readonly hasGivenUp: boolean;
-  readonly hasReadJob: boolean;
   readonly hasEnded: boolean;
 }
 
@@ -112,7 +111,6 @@ class World {
       faults: this.#faults,
       exitCode: this.#exitCode,
       hasGivenUp: this.#lines.some((line) => line.includes("could not be killed")),
-      hasReadJob: this.#servers.some(({ kindsRead }) => kindsRead.has("job")),
       hasEnded: this.#host.living.length === 0,
     };
   }

@@ -121,11 +121,3 @@ test.each<readonly [who: string, faults: readonly Fault[], killedAtMs: number]>(
     ]);
   },
 );
-
-test.each([
-  [1, true],
-  [512, false],
-])("quorum-lock run looks for a job whose name is its key of %i bytes: %s", async (bytes, hasReadJob) => {
-  const mode = `--key ${"a".repeat(bytes)}`;
-  expect(await play({ ...PLAIN, mode, command: stubborn(100) })).toMatchObject({ exitCode: 0, hasReadJob });
-});

@@ -1,0 +1,126 @@
+import { describe, expect, test } from "vitest";
+import type { Locker } from "../../../../src/index.js";
+import { startedClient, startedStage, type ClientOptions } from "../locker/stage.js";
+
+const DEFAULTS = { ttlMs: 10_000, maxValidityMs: 30_000, fanOut: "auto" } as const;
+const noWork = (): void => undefined;
+
+async function setUp(options: ClientOptions = {}) {
+  const { stage, ...holder } = await startedStage({ ...DEFAULTS, ...options });
+  const rival = (await startedClient(stage, DEFAULTS)).locker;
+  const startedMs = stage.time.trueMs();
+
+  /** Whether the rival is turned away this long after the start. */
+  async function isHeldAt(atMs: number, key = "k"): Promise<boolean> {
+    await stage.time.advance(startedMs + atMs - stage.time.trueMs());
+    return (await stage.wait(rival.tryWithLock(key, noWork))) === undefined;
+  }
+  return { ...holder, stage, rival, isHeldAt };
+}
+
+describe.each([
+  ["shorter than the TTL", 2_000],
+  ["longer than the TTL", 25_000],
+  ["longer than maxValidityMs", 300_000],
+])("a minimum hold that is %s", (_, minHoldMs) => {
+  const ENDINGS: Record<string, (locker: Locker, sleep: (ms: number) => Promise<void>) => Promise<unknown>> =
+    {
+      "returns at once": (locker) => locker.tryWithLock("k", { minHoldMs }, noWork),
+      "returns just before the end": (locker, sleep) =>
+        locker.tryWithLock("k", { minHoldMs }, () => sleep(minHoldMs - 500)),
+      throws: (locker) => locker.withLock("k", { minHoldMs }, () => expect.fail("failed")).catch(noWork),
+      "releases its lease": (locker) => locker.withLock("k", { minHoldMs }, (lease) => lease.release()),
+      "has several keys": (locker) => locker.withLock(["j", "k"], { minHoldMs }, noWork),
+    };
+
+  test.each(Object.entries(ENDINGS))("ends on time if the callback %s", async (_how, call) => {
+    const { stage, locker, events, isHeldAt } = await setUp();
+    expect(await stage.lasting(call(locker, stage.time.sleep))).toBeLessThan(minHoldMs);
+    await stage.wait(locker.close());
+    expect([await isHeldAt(minHoldMs - 100), await isHeldAt(minHoldMs + 100)]).toEqual([true, false]);
+    expect(events("warning")).toEqual([]);
+  });
+
+  test("holds if the process dies as the callback starts", async () => {
+    const { stage, locker, process, isHeldAt } = await setUp();
+    await stage.wait(
+      new Promise((started) => void locker.tryWithLock("k", { minHoldMs }, () => new Promise(started))),
+    );
+    process.crash();
+    const endsMs = Math.max(minHoldMs, DEFAULTS.ttlMs);
+    expect([await isHeldAt(minHoldMs - 100), await isHeldAt(endsMs + 100)]).toEqual([true, false]);
+  });
+
+  test("doesn't limit a longer callback, whose lock is released at once", async () => {
+    const { stage, locker, isHeldAt } = await setUp();
+    const running = locker.tryWithLock("k", { minHoldMs }, () => stage.time.sleep(minHoldMs + 60_000));
+    expect(await isHeldAt(minHoldMs + 59_000)).toBe(true);
+    await stage.wait(running);
+    expect(await stage.owners("k")).toEqual([undefined, undefined, undefined]);
+  });
+
+  test("lets a waiter in when it ends", async () => {
+    const { stage, locker, rival } = await setUp();
+    await stage.wait(locker.withLock("k", { minHoldMs }, noWork));
+    const waitedMs = await stage.lasting(rival.acquire("k", { waitMs: 2 * minHoldMs }));
+    expect(waitedMs).toBeGreaterThan(minHoldMs - 100);
+    expect(waitedMs).toBeLessThan(minHoldMs + 1_000);
+  });
+});
+
+test("a server that restarts during the callback gets the whole hold back", async () => {
+  const { stage, locker, process, isHeldAt } = await setUp();
+  void locker.tryWithLock("k", { minHoldMs: 600_000 }, () => new Promise(noWork));
+  for (const backend of stage.memoryBackends) {
+    await stage.time.advance(60_000);
+    backend.restart("lost");
+  }
+  await stage.time.advance(60_000);
+  process.crash();
+  expect([await isHeldAt(599_000), await isHeldAt(601_000)]).toEqual([true, false]);
+});
+
+test("a long hold also reaches a server that was away at the start, and so survives a restart", async () => {
+  const { stage, locker, links, isHeldAt } = await setUp();
+  links[2]?.kill();
+  await stage.wait(locker.tryWithLock("k", { minHoldMs: 600_000 }, () => links[2]?.revive()));
+  await stage.wait(locker.close());
+  stage.memoryBackends[0]?.restart("lost");
+  expect([await isHeldAt(1_000), await isHeldAt(599_000)]).toEqual([true, true]);
+});
+
+test("a release that is repeated after a fault still keeps the hold", async () => {
+  const { stage, locker, links, isHeldAt } = await setUp();
+  await stage.wait(locker.withLock("k", { minHoldMs: 8_000 }, () => links.forEach((link) => link.kill())));
+  for (const link of links) link.revive();
+  expect([await isHeldAt(7_900), await isHeldAt(8_100)]).toEqual([true, false]);
+});
+
+test("a holder whose lock was taken over doesn't shorten its successor's", async () => {
+  const { stage, locker, rival, isHeldAt } = await setUp();
+  await stage.wait(
+    locker.withLock("k", { minHoldMs: 1_000 }, async () => {
+      await rival.admin.forceRelease("k");
+      await rival.acquire("k", { ttlMs: 20_000 });
+    }),
+  );
+  expect(await isHeldAt(19_000)).toBe(true);
+});
+
+test("a call that fails to get all of its keys holds none", async () => {
+  const { stage, locker, rival, isHeldAt } = await setUp();
+  await stage.wait(rival.acquire("l"));
+  expect(await stage.wait(locker.tryWithLock(["k", "l"], { minHoldMs: 300_000 }, noWork))).toBeUndefined();
+  expect(await isHeldAt(1_000)).toBe(false);
+});
+
+test.each([
+  { minHoldMs: -1 },
+  { minHoldMs: "5m" },
+  { minHoldMs: 86_400_001 },
+  { minHoldMs: 1, reentrant: true },
+])("%j is refused", async (options) => {
+  const { stage, locker } = await setUp();
+  const error = await stage.error(locker.tryWithLock("k", options as never, noWork));
+  expect(error).toMatchObject({ code: "INVALID_OPTION", option: "minHoldMs" });
+});
