@@ -5,16 +5,12 @@ import { useDeployment } from "./deployment.js";
 import { test, type RunningCli } from "./running-cli.js";
 
 const OPERATOR_COMMANDS = [
-  "jobs",
-  "jobs --json",
-  "jobs nightly",
-  "jobs --forget other",
   "list",
   "inspect nightly",
   "release other --force --yes",
   "raise-token other --at-least 5",
 ];
-const RUN = "run --key nightly --once-per 1h --wait 0";
+const RUN = "run --key nightly --min-hold 10m --wait 0";
 
 await describeWithServer("redis-7", "with backends down", (server) => {
   const { servers, backends } = useDeployment(server);
@@ -31,9 +27,7 @@ await describeWithServer("redis-7", "with backends down", (server) => {
   }
 
   test("the operator's commands warn about one, and a skipped run stays silent", async ({ cli }) => {
-    expect((await finish(cli, "run --key other --once-per 1h")).code).toBe(0);
-    const recorded = cli(["run", ...backends, "--key", "nightly", "--once-per", "1h", "--", "true"]);
-    expect(await recorded.exited).toBe(0);
+    expect((await finish(cli, RUN)).code).toBe(0);
     await servers[2]?.kill();
 
     // One at a time: with no backend to spare, a process that is starved of CPU would lose its quorum.

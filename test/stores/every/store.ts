@@ -7,7 +7,7 @@ import type { ServerName } from "../../../scripts/servers.mjs";
 import { nightlyServers } from "../../../scripts/servers/recipes.mjs";
 import type { Backend } from "../../../src/core/store/backend.js";
 import { KINDS } from "../../../src/config/kinds.js";
-import type { Expiries, RecordKind } from "../../conformance/expiries.js";
+import type { Expiries } from "../../conformance/expiries.js";
 import type { Kit } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import type { RunningServer } from "../../tools/servers/running-server.js";
@@ -58,7 +58,7 @@ export interface Store {
    * For the comparison with the model. Missing if the tests can't see when the server will delete a record.
    */
   readonly expiries?: Omit<Expiries, "leftMs"> & {
-    leftMs(address: Address, kind: RecordKind, name: string): ReturnType<Expiries["leftMs"]>;
+    leftMs(address: Address, key: string): ReturnType<Expiries["leftMs"]>;
   };
   /** True if a restart starts a quarantine although the server has kept its data. */
   readonly distrustsRestarts?: true;
@@ -76,13 +76,13 @@ export interface Store {
   >;
   /** The lowest uptime that the server's own statistics allow. Only for a store that reports its uptime. */
   readonly uptimeAtLeastMs?: (server: Running) => Promise<number>;
-  /** Set if a swap compares its server with the origin of the read. */
-  readonly comparesOrigin?: "for locks" | "for jobs too";
+  /** True if a swap compares its server with the origin of the read. */
+  readonly comparesOrigin?: true;
   /** False for a store without a clock, which takes proposals as they are. */
   readonly clampsProposals?: boolean;
   /** False if wake-ups can't reach the client. Default: the backend's capability. */
   readonly wakes?: false;
-  /** True if concurrent locks and jobs share requests that the tests can count. */
+  /** True if concurrent locks share requests that the tests can count. */
   readonly sharesRequests?: true;
   /** False for an example that has no batch methods, and whose server shares the test's event loop. */
   readonly takesLoad?: false;
