@@ -13,6 +13,12 @@ export const CORE_BUGS: Readonly<Record<string, Edit & { readonly needs: readonl
     inStrings: 1,
     needs: ["test/stores/core/conformance/redis", "another owner"],
   },
+  "a counter that is ahead of the clock isn't kept for longer": {
+    file: "src/core/protocol/token",
+    find: "Math.max(0, Number(counter) / 1000 - wallMs)",
+    put: "0",
+    needs: ["test/unit/core/protocol/lock-record", "ahead of the wall clock"],
+  },
   "a lock is copied late although one of its voters is durable": {
     file: "src/core/locker/endpoint/hedging",
     find: "endpoints.every((each) => has(deferral.deferred, each.index) || isQuarantinedOnRestart(each))",

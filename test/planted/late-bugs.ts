@@ -70,14 +70,4 @@ export const LATE_BUGS: readonly BugWithHistory[] = [
     ],
     history: "that recreated the long lock of a lost lease keeps it until the lease is released",
   },
-  {
-    without: "a withdrawn claim doesn't hide a later run",
-    edits: [{ file: "src/jobs/rules/last-run", find: "run.revision > claim.revision", put: "false" }],
-    history: "doesn't repeat a period that a host with a slow clock has run in the meantime",
-  },
-  {
-    without: "a late claim doesn't make the record older",
-    edits: [{ file: "src/jobs/rules/job-copy", find: "before.claimedMs ?? -Infinity", put: "-Infinity" }],
-    history: "doesn't shorten a period that a host with a slow clock has started in the meantime",
-  },
 ];

@@ -237,11 +237,6 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
     history: "the spares alone neither grant nor extend a lock",
   },
   {
-    without: "the renewal worker needs a majority of the whole list",
-    edits: [edit("src/core/locker/membership/view", "this.#listMajority = listMajority;", "")],
-    history: "a worker that can open three of five backends needs all three: 1 failed",
-  },
-  {
     without: "only members set the token",
     edits: [edit("src/core/protocol/tally", 'isSpareGrant ? "locked"', 'false ? "locked"')],
     history: "a spare stores the lock, but its counter doesn't set the token",

@@ -31,7 +31,6 @@ const RUNNING_ATTEMPT = "src/core/locker/vote/attempt";
 const FAN_OUT = "src/core/locker/vote/fan-out";
 const LEASE = "src/core/locker/hold/held-lease";
 const RENEWER = "src/core/locker/hold/renewer";
-const EXTENDER = "src/core/locker/renewal-worker/worker-extender";
 const MEMORY = "src/backends/memory";
 const SESSION = "src/core/store/session";
 const BATCHES = "src/core/store/batches";
@@ -41,10 +40,6 @@ const HELD_LOCKS = "src/core/store/held-locks";
 const METADATA_READER = "src/core/store/metadata-reader";
 const WAIT_QUEUE = "src/core/protocol/key-queue";
 const WAKE_UPS = "src/core/locker/wait/wait-queue";
-const START = "src/jobs/run/start";
-const LAST_RUN = "src/jobs/rules/last-run";
-const JOB_STORE = "src/jobs/records/job-store";
-const RUN_TRACKER = "src/jobs/run/run-tracker";
 const ACQUIRE_EACH = "src/core/recipes/acquire-each";
 const REENTRANT = "src/core/recipes/reentrant";
 const FULL_TTL = "src/core/recipes/full-ttl";
@@ -140,22 +135,6 @@ const PLANTED: readonly Planted[] = [
     profile: "moving",
   },
   {
-    name: "the renewal worker counts validity from the reply",
-    file: EXTENDER,
-    find: "{ sentAt, ttlMs }",
-    put: "{ sentAt: this.#context.system.nowIncludingSuspend(), ttlMs }",
-    profile: "blocking",
-    worlds: 200,
-  },
-  {
-    name: "the renewal worker uses a different clock",
-    file: EXTENDER,
-    find: "return after(at, aheadMs);",
-    put: "return after(at, aheadMs + 300);",
-    profile: "blocking",
-    worlds: 200,
-  },
-  {
     name: "a client counts a majority of its endpoint list",
     edits: [
       {
@@ -165,24 +144,6 @@ const PLANTED: readonly Planted[] = [
       },
       NO_INVARIANTS,
     ],
-    profile: "moving",
-  },
-  {
-    name: "runs are counted by a client's endpoint list",
-    edits: [
-      {
-        file: "src/core/locker/query/query",
-        find: "const voters = membership.listedMembers();\n    const answers = Array.from({ length: membership.size }",
-        put: "const voters = core.endpoints;\n    const answers = Array.from({ length: core.endpoints.length }",
-      },
-      {
-        file: JOB_STORE,
-        find: "const { quorum } = core.membership;",
-        put: "const { quorum } = core;",
-      },
-      { file: JOB_STORE, find: "const { quorum } = membership;", put: "const { quorum } = core;" },
-    ],
-    seenBy: ["runs"],
     profile: "moving",
   },
   {
@@ -599,15 +560,6 @@ const PLANTED: readonly Planted[] = [
     worlds: 300,
   },
   {
-    name: "a switchover forgets an earlier data loss",
-    file: METADATA,
-    find: "{ ...found, incarnation:",
-    put: "{ ...found, since: 0, incarnation:",
-    seenBy: ["runs"],
-    profile: "switchedRuns",
-    worlds: 300,
-  },
-  {
     name: "half a quarantine",
     file: METADATA,
     find: "0 : nowMs + quarantineMs",
@@ -748,8 +700,8 @@ const PLANTED: readonly Planted[] = [
   {
     name: "the metadata of a failover and back is missing in the metadata record",
     file: MEMORY,
-    find: "incarnation = newIncarnation();\n            hasNoPast",
-    put: 'if (data === "lost") incarnation = newIncarnation();\n            hasNoPast',
+    find: "incarnation = newIncarnation();\n            startedAtMs",
+    put: 'if (data === "lost") incarnation = newIncarnation();\n            startedAtMs',
     profile: "failover",
     worlds: 200,
   },
@@ -1005,136 +957,6 @@ const PLANTED: readonly Planted[] = [
     seenBy: ["leaks"],
     profile: "deferred",
     worlds: 100,
-  },
-  {
-    name: "a claim trusts a stale read",
-    file: START,
-    find: ", confirmWith: unconfirmed.revision",
-    put: "",
-    seenBy: ["runs"],
-    profile: "laggingRuns",
-    worlds: 500,
-  },
-  {
-    name: "a claim ignores a higher fence",
-    file: "src/jobs/rules/start-rules",
-    find: "record.fence > revision",
-    put: "false",
-    seenBy: ["runs"],
-    profile: "forcedRuns",
-    worlds: 500,
-  },
-  {
-    name: "a read counts although its confirmation met a conflict",
-    file: "src/jobs/records/replica",
-    find: "isCurrent ? copy : undefined",
-    put: "copy",
-    seenBy: ["runs"],
-    profile: "laggingRuns",
-    worlds: 500,
-  },
-  {
-    name: "a job starts though its lease was lost while the run was recorded",
-    // The first edit alone is rarely found: the claim must be in flight when the lease ends.
-    edits: [
-      { file: START, find: "const loss = lossOf(lease);", put: "const loss = undefined;" },
-      { file: RUN_TRACKER, find: " || this.lease.remainingMs === 0", put: "" },
-    ],
-    seenBy: ["runs"],
-    profile: "scheduled",
-    worlds: 2_000,
-  },
-  {
-    name: "a repeatable run is recorded after the lock is released",
-    edits: [
-      {
-        file: "src/jobs/run/attempts",
-        find: "tracker, aftermath);",
-        put: "tracker, aftermath);\n    await lease.release();",
-      },
-    ],
-    seenBy: ["runs"],
-    profile: "scheduled",
-    worlds: 2_000,
-  },
-  {
-    name: "one backend decides the last run",
-    edits: [
-      { file: LAST_RUN, find: "due >= quorum", put: "due > 0" },
-      { file: JOB_STORE, find: "if (isWorthWaiting(replies))", put: "if (false)" },
-    ],
-    seenBy: ["runs"],
-    profile: "remembered",
-    worlds: 3_000,
-  },
-  {
-    name: "a backend that remembers no run is believed",
-    file: LAST_RUN,
-    find: "copy.intactForMs >= neededMs",
-    put: "true",
-    seenBy: ["runs"],
-    profile: "remembered",
-    worlds: 500,
-  },
-  {
-    name: "the last run is decided without a quorum of replies",
-    file: LAST_RUN,
-    find: "done + due + unknown < quorum",
-    put: "false",
-    seenBy: ["runs"],
-    profile: "scheduled",
-    worlds: 2_000,
-  },
-  {
-    name: "a data loss is not dated",
-    file: METADATA_READER,
-    find: "hasNoPast ? 0 : wallMs",
-    put: "0",
-    seenBy: ["runs"],
-    profile: "reminded",
-    worlds: 3_000,
-  },
-  {
-    name: "a claim that is written again loses its age",
-    edits: [
-      {
-        file: "src/jobs/rules/job-copy",
-        find: "isSameClaim ? before.claimedMs : madeMs",
-        put: "Math.ceil(wallMs)",
-      },
-      { file: JOB_STORE, find: "if (isCurrent && !mustWrite)", put: "if (false)" },
-    ],
-    seenBy: ["runs"],
-    profile: "punctual",
-    worlds: 200,
-  },
-  {
-    name: "a job that ran once never runs again",
-    file: LAST_RUN,
-    find: "claimedMs > identity.atMs",
-    put: "claimedMs > 0",
-    seenBy: ["runs"],
-    profile: "punctual",
-    worlds: 50,
-  },
-  {
-    name: "one backend whose clock jumped ends a period",
-    edits: [
-      { file: LAST_RUN, find: "due >= quorum", put: "due > 0" },
-      { file: JOB_STORE, find: "if (isWorthWaiting(replies))", put: "if (false)" },
-    ],
-    seenBy: ["runs"],
-    profile: "timeless",
-    worlds: 200,
-  },
-  {
-    name: "one backend is enough to say that a period is not over",
-    file: LAST_RUN,
-    find: 'kind === "period" ? dispensable : 0',
-    put: "0",
-    seenBy: ["runs"],
-    profile: "timeless",
-    worlds: 3_000,
   },
   {
     name: "a lock lasts for as long as the clock of its backend was ahead",

@@ -117,20 +117,6 @@ export const PROPERTY_BUGS: Readonly<Record<string, PropertyBug>> = {
     violates: "a released lock is soon gone",
     foundBy: ["slow/each-request", "extend to a longer TTL"],
   },
-  "a success is not written again during a drain": {
-    file: "src/jobs/run/run-tracker",
-    find: "this.#writeUntil(untilAt, core.closing,",
-    put: "this.#writeUntil(untilAt, core.draining,",
-    violates: "a run is not repeated",
-    foundBy: ["slow/each-request", "a run that ends during a drain"],
-  },
-  "a schedule never warns": {
-    file: "src/jobs/schedule/schedule",
-    find: "warnAboutJob(this.#core, this.name, { code, what, error });",
-    put: "",
-    violates: "a run is not skipped silently",
-    foundBy: ["jobs"],
-  },
   "the signal of a lost lease doesn't abort": {
     file: "src/core/locker/hold/held-lease",
     find: "for (const controller of this.#controllers ?? []) controller.abort(this.#lossError(reason));",
@@ -138,11 +124,11 @@ export const PROPERTY_BUGS: Readonly<Record<string, PropertyBug>> = {
     violates: "a holder is told of its loss",
     foundBy: ["locks"],
   },
-  "the poll for jobs continues after close": {
-    file: "src/jobs/schedule/scheduler",
-    find: "this.#poll?.stop();",
-    put: "",
+  "the heartbeat's timer outlives close": {
+    file: "src/core/locker/query/heartbeat",
+    find: "this.#core.system.cancelTimer(this.#timer);",
+    put: "void 0;",
     violates: "nothing unexpected happens",
-    foundBy: ["jobs"],
+    foundBy: ["locks"],
   },
 };

@@ -14,7 +14,6 @@ export const SPECIFICATION_BUGS: readonly SpecificationBug[] = [
     seenIn: "tally",
   },
   { file: "src/core/protocol/quorum", find: ">= rule.listMajority", put: ">= 0", seenIn: "isEnough" },
-  { file: "src/jobs/rules/last-run", find: "due >= quorum", put: "due > 0", seenIn: "tallyLastRun" },
   {
     file: "src/core/protocol/reconfiguration",
     find: "if (minVotes + goal.quorum > union.length)",

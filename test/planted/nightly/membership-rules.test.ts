@@ -15,7 +15,6 @@ const FILES = [
   "membership-view.test.ts",
   "list-majority.test.ts",
   "split-votes.test.ts",
-  "renewal-worker/renewal-worker.test.ts",
 ];
 
 test.each(MEMBERSHIP_BUGS)("without the rule that $without, a history fails", async ({ edits, history }) => {

@@ -50,7 +50,6 @@ const ONLY_SEEN_BY: Readonly<Record<string, string>> = {
   waking: "a call wakes nobody",
   turns: "tickets count backwards, so the latest arrival goes first",
   standstill: "a lost attempt releases without its ticket",
-  runs: "one backend decides the last run",
   calls: "nested calls in one job do not exclude each other",
   sharing: "a writer skips one slot",
 };
