@@ -54,7 +54,7 @@ const NO_EXPIRED_VERDICT: Edit = {
 };
 const WATCH_ASLEEP: Edit = {
   file: RENEWER,
-  find: 'this.remove(renewal); return renewal.lease.lose("expired", this.lateMs(now));',
+  find: 'this.remove(renewal); return renewal.lease.lose("expired");',
   put: "return this.remove(renewal);",
 };
 /** Otherwise the locker would notice some bugs itself, and give up the lease. */
@@ -73,7 +73,7 @@ const NO_CLAMP: readonly Edit[] = [
 const REMEMBERED_VERSION_ALWAYS_FITS: Edit = {
   file: SESSION,
   find: "this.#batched.write(lockWrite(key, next, seen), condition)",
-  put: 'this.#batched.write(lockWrite(key, next, await this.#read("lock", key, READ_ONLY)), condition)',
+  put: 'this.#batched.write(lockWrite(key, next, await this.#read(key, READ_ONLY)), condition)',
 };
 
 /** Most have one edit. */
@@ -405,7 +405,7 @@ const PLANTED: readonly Planted[] = [
       {
         file: SESSION,
         find: "this.#batched.write(lockWrite(key, next, seen), condition)",
-        put: `this.#read("lock", key, READ_ONLY).then((fresh) =>
+        put: `this.#read(key, READ_ONLY).then((fresh) =>
           this.#batched.write(lockWrite(key, next, fresh.now.atLeastMs < now.atMostMs ? seen : fresh), condition))`,
       },
     ],

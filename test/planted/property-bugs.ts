@@ -56,8 +56,8 @@ export const PROPERTY_BUGS: Readonly<Record<string, PropertyBug>> = {
   },
   "an extension counts from its reply": {
     file: "src/core/locker/hold/held-lease",
-    find: "return this.#onExtension(await extending, sentAt, ttlMs)",
-    put: "return this.#onExtension(await extending, this.#system.now(), ttlMs)",
+    find: "return this.#onExtension(outcome, sentAt, ttlMs)",
+    put: "return this.#onExtension(outcome, this.#system.now(), ttlMs)",
     violates: "a lease never outlasts its locks",
     foundBy: ["leases"],
   },
