@@ -245,7 +245,7 @@ SELECT encode(key, 'hex'), (place > $4::int)::int::text
 FROM (SELECT key, fence, expires_at, retain_until, row_number() OVER (ORDER BY key) AS place
   FROM "quorum_lock"."locks" WHERE key >= $2 ORDER BY key LIMIT $4::int + 1) AS l
 WHERE key < $3 AND (place > $4::int
-  OR CASE $1::text WHEN 'locked' THEN l.fence IS NOT NULL AND l.expires_at > clock_timestamp() WHEN 'purgeable' THEN retain_until <= clock_timestamp() AND expires_at <= clock_timestamp() ELSE true END)
+  OR CASE $1::text WHEN 'locked' THEN l.fence IS NOT NULL AND l.expires_at > clock_timestamp() WHEN 'purgeable' THEN retain_until <= clock_timestamp() AND expires_at <= clock_timestamp() END)
 ORDER BY key LIMIT $5::int + 1;
 
 -- purge

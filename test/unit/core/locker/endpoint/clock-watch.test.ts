@@ -7,7 +7,7 @@ const ADVICE = "; synchronize it with NTP (chrony, ntpd)";
 
 async function warningsOf(stage: Stage, host: Client): Promise<readonly string[]> {
   for (let i = 0; i < 3; i++) {
-    await stage.wait(host.locker.withLock("nightly", () => undefined));
+    await stage.wait(host.locker.isLocked("nightly"));
     await stage.time.advance(HOUR);
   }
   return host.events("warning").map(({ message }) => message);

@@ -1,0 +1,110 @@
+/** The programs of docs/locking/cron-jobs.md, each as three processes on real servers. */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { initServers } from "../../tools/init-servers.js";
+import { describeWithAllServers } from "../../tools/servers/needs.js";
+import { startRedises } from "../../tools/servers/redis-server.js";
+import { startPostgres } from "../../tools/servers/start-sql.js";
+import { waitUntil } from "../../tools/servers/wait-until.js";
+import { install, root } from "../package/installed.js";
+
+async function startLockServers(): Promise<string> {
+  const servers = await startRedises(3);
+  onTestFinished(async () => void (await Promise.all(servers.map((each) => each.stop()))));
+  await initServers(servers);
+  return servers.map(({ url }) => url).join();
+}
+
+function startReplica(env: NodeJS.ProcessEnv) {
+  const child = spawn(process.execPath, [join(root, "examples/cron.mjs")], {
+    env: { ...process.env, ...env },
+  });
+  onTestFinished(() => void child.kill("SIGKILL"));
+  let output = "";
+  for (const stream of [child.stdout, child.stderr]) stream.on("data", (text) => (output += String(text)));
+
+  const periods = (verb: string): string[] => output.match(new RegExp(`(?<=^${verb} )\\S+$`, "gm")) ?? [];
+  return { child, periods, output: () => output };
+}
+
+await describeWithAllServers(["redis-7", "postgres"], "the cron guide", () => {
+  test("its example starts no period twice, with a late timer, a kill and an immediate exit", async () => {
+    const database = await startPostgres();
+    onTestFinished(() => database.stop());
+    const env = {
+      QUORUM_LOCK_BACKENDS: await startLockServers(),
+      QUORUM_LOCK_TTL: "3s",
+      DATABASE_URL: database.url,
+      SCHEDULE: "*/2 * * * * *",
+    };
+    const late = startReplica(env);
+    const punctual = [startReplica(env), startReplica(env)];
+    const all = [late, ...punctual];
+    const periods = (verb: string): string[] => all.flatMap((each) => each.periods(verb));
+    const detail = (): string => all.map((each) => each.output()).join("\n");
+    const until = (what: string, isDone: () => boolean): Promise<void> =>
+      waitUntil({ what, timeoutMs: 60_000, detail }, async () => isDone());
+
+    async function untilMore(verb: string, of = all): Promise<(typeof all)[number]> {
+      const counts = of.map((each) => each.periods(verb).length);
+      const find = () => of.find((each, i) => each.periods(verb).length > (counts[i] ?? 0));
+      await until(`another "${verb}"`, () => find() !== undefined);
+      return find() ?? expect.fail();
+    }
+
+    await until("all are up", () => all.every((each) => each.output().includes("is due")));
+
+    // This replica only wakes up when another has finished the period, and so finds the key free.
+    await untilMore("Finished");
+    late.child.kill("SIGSTOP");
+    await untilMore("Finished", punctual);
+    const finished = periods("Finished").sort().at(-1) ?? "";
+    late.child.kill("SIGCONT");
+    await until("the late tick", () =>
+      ["Started", "Skipped"].flatMap(late.periods).some((at) => at >= finished),
+    );
+
+    const killed = await untilMore("Started");
+    killed.child.kill("SIGKILL");
+    const others = all.filter((each) => each !== killed);
+
+    const leaving = await untilMore("Started", others);
+    leaving.child.kill("SIGTERM");
+    expect(await once(leaving.child, "close")).toEqual([0, null]);
+    expect(leaving.periods("Finished").at(-1)).toBe(leaving.periods("Started").at(-1));
+
+    await untilMore("Finished");
+    const started = periods("Started");
+    expect(started, detail()).toEqual([...new Set(started)]);
+    expect(started.filter((at) => Date.parse(at) % 2_000 !== 0)).toEqual([]);
+  });
+
+  test("its NestJS module reports once, although its replicas start one after the other", async () => {
+    const project = await install(["typescript", "@types/node", "undici-types", "ioredis", "@nestjs"]);
+    onTestFinished(() => project.remove());
+    const page = readFileSync(join(root, "docs/locking/cron-jobs.md"), "utf8");
+    const [, code = ""] = /```ts\n(import [^\n]*@nestjs[^]*?)```/.exec(page) ?? [];
+
+    // Each replica closes after the first tick that has completed.
+    const main = `
+      import { NestFactory } from "@nestjs/core";
+      const app = await NestFactory.createApplicationContext(ReportsModule, { logger: ["error"] });
+      const locker = app.get<Locker>("LOCKER");
+      await new Promise((done) => (locker.on("acquired", done), locker.on("acquireFailed", done)));
+      await app.close();`;
+    await project.write("app.mts", code.replace('"0 * * * *"', '"* * * * * *"') + main);
+    await project.tsc(
+      "--module nodenext --target es2023 --strict --skipLibCheck --experimentalDecorators --types node app.mts".split(
+        " ",
+      ),
+    );
+
+    const env = { QUORUM_LOCK_BACKENDS: await startLockServers() };
+    const outputs = [];
+    for (let i = 0; i < 3; i++) outputs.push(await project.run(process.execPath, ["app.mjs"], env));
+    expect(outputs).toEqual(["reporting\n", "", ""]);
+  });
+});
