@@ -1,4 +1,4 @@
-# Alerts for locks and scheduled jobs. Prometheus reads this file through `rule_files`. The metrics come from
+# Alerts for locks. Prometheus reads this file through `rule_files`. The metrics come from
 # `quorum-lock/prometheus` or, through OpenTelemetry, from `quorum-lock/opentelemetry`: see docs/operating/monitoring.md.
 groups:
   - name: quorum-lock
@@ -47,52 +47,3 @@ groups:
         annotations:
           summary: "The lock backend {{ $labels.dlock_backend }} isn't voting"
           description: "Run `quorum-lock check`. A server that restarted without its data resumes voting automatically."
-
-      # Every host reports the same job, so the rules below drop the labels that identify a host: `instance` and `pod`. Add
-      # any others that your setup has. The remaining labels, such as `job` and `namespace`, keep staging and production apart.
-
-      # The last run that finished has failed or timed out, or lost its host, or no host has taken its handover.
-      # Fires until a run succeeds.
-      - alert: ScheduledJobFailed
-        expr: >
-          max without (instance, pod) (dlock_job_last_failure_timestamp_seconds)
-          unless max without (instance, pod) (dlock_job_last_success_timestamp_seconds)
-          > max without (instance, pod) (dlock_job_last_failure_timestamp_seconds)
-        labels:
-          severity: warning
-        annotations:
-          summary: "The scheduled job {{ $labels.dlock_job }} failed"
-          description: "Run `quorum-lock jobs`: it names the host and the error."
-
-      # A scheduled time has passed, and no host has started the job.
-      - alert: ScheduledJobOverdue
-        expr: >
-          time() - (max without (instance, pod) (dlock_job_next_run_timestamp_seconds) > 0) > 300
-        labels:
-          severity: warning
-        annotations:
-          summary: "The scheduled job {{ $labels.dlock_job }} is overdue"
-          description: "Run `quorum-lock jobs`: it shows whether the last run is still going, and where."
-
-      # A run was skipped (for example, because the previous one is hung), or a wrong clock is blocking the job.
-      - alert: ScheduledJobSkipped
-        expr: >
-          min without (instance, pod) (dlock_job_skipped) > 0 or max without (instance, pod) (dlock_job_blocked) > 0
-        labels:
-          severity: warning
-        annotations:
-          summary: "The scheduled job {{ $labels.dlock_job }} is skipping runs"
-          description: "Run `quorum-lock jobs`: it names the reason."
-
-      # A job's metrics disappear with the last host that schedules it, and so would the alerts above. This one fires for a
-      # day. When you remove a job, silence this alert for 25 hours.
-      - alert: ScheduledJobHasNoWorker
-        expr: >
-          max without (instance, pod) (max_over_time(dlock_job_next_run_timestamp_seconds[25h]))
-          unless max without (instance, pod) (dlock_job_next_run_timestamp_seconds)
-        for: 10m
-        labels:
-          severity: warning
-        annotations:
-          summary: "No host reports the scheduled job {{ $labels.dlock_job }}"
-          description: "Its workers have crashed or were scaled to zero. `quorum-lock jobs` shows its last run."

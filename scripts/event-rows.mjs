@@ -1,12 +1,11 @@
-/** A table of events in the reference, read from a type such as `LockerEvents`. */
+/** The table of events in the reference, read from the type `LockerEvents`. */
 import { readFileSync } from "node:fs";
 import ts from "typescript-6";
 
-export function eventRows(typeName) {
+export function eventRows() {
   const declarations = [
     "core/locker/report/events",
     "core/locker/report/warning",
-    "jobs/records/job-events",
   ].flatMap((name) => {
     const text = readFileSync(new URL(`../src/${name}.ts`, import.meta.url), "utf8");
     return [...ts.createSourceFile(`${name}.ts`, text, ts.ScriptTarget.Latest, true).statements];
@@ -18,7 +17,7 @@ export function eventRows(typeName) {
     return type.members.map(({ name }) => `\`${name.text}\``);
   };
 
-  return named(typeName).members.map((event) => [
+  return named("LockerEvents").members.map((event) => [
     `\`${event.name.text}\``,
     ts.getTextOfJSDocComment(ts.getJSDocCommentsAndTags(event)[0].comment).replaceAll(/\s+/g, " "),
     fieldsOf(event.type).join(", "),

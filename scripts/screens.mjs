@@ -5,8 +5,6 @@
 import { reportText } from "../dist/operator/cli/commands/inspect.js";
 import { diagnose } from "../dist/operator/diagnosis/diagnose.js";
 import { checkReportText } from "../dist/operator/cli/check/report.js";
-import { jobListText } from "../dist/operator/cli/output/job-text.js";
-import { jobRow } from "../dist/operator/diagnosis/job-summary.js";
 import { health } from "../dist/backends/redis/health-check.js";
 import { resolveOptions } from "../dist/core/options/locker.js";
 import { memory } from "../dist/backends/memory.js";
@@ -83,25 +81,6 @@ function at(nowMs, render) {
   } finally {
     Date.now = now;
   }
-}
-
-/** `quorum-lock jobs` with one failed job. */
-export function jobsScreen() {
-  const job = (name, label, hour, last) => ({
-    name,
-    state: last.outcome,
-    problems: last.outcome === "failed" ? ["failed"] : [],
-    lastFailure: last.outcome === "failed" ? last : undefined,
-    lastRun: { label, startedAt: new Date(Date.UTC(2026, 11, 21, hour)) },
-    nextRunAt: new Date(Date.UTC(2026, 11, 22, hour)),
-    runs: [last, ...Array.from({ length: 9 }, () => ({ outcome: "succeeded" }))],
-  });
-  const jobs = [
-    job("invoices", "web-1:4121", 2, { outcome: "failed", reason: "ENOSPC: no space left on device" }),
-    job("nightly-report", "web-2:977", 3, { outcome: "succeeded" }),
-  ];
-  const text = at(Date.UTC(2026, 11, 21, 9), () => jobListText(jobs.map(jobRow)));
-  return `\`\`\`console\n$ quorum-lock jobs\n${text}\n\`\`\``;
 }
 
 /** `quorum-lock inspect` of one key in four states. */

@@ -23,7 +23,7 @@ export function trustedLineRows() {
   return Object.entries(SETUPS).map(([name, kinds]) => {
     const locks = [...[1, 2, 3, 4].flatMap(filesOfPart), ...kinds.flatMap(filesOfAdapter)];
     const guarded = [...locks, ...withImports("guard/postgres.ts"), "core/errors/validate.ts"];
-    return [name, ...[locks, guarded, [...guarded, ...filesOfPart(6)]].map(linesIn)];
+    return [name, ...[locks, guarded].map(linesIn)];
   });
 }
 
