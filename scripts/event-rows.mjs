@@ -3,10 +3,7 @@ import { readFileSync } from "node:fs";
 import ts from "typescript-6";
 
 export function eventRows() {
-  const declarations = [
-    "core/locker/report/events",
-    "core/locker/report/warning",
-  ].flatMap((name) => {
+  const declarations = ["core/locker/report/events", "core/locker/report/warning"].flatMap((name) => {
     const text = readFileSync(new URL(`../src/${name}.ts`, import.meta.url), "utf8");
     return [...ts.createSourceFile(`${name}.ts`, text, ts.ScriptTarget.Latest, true).statements];
   });

@@ -119,9 +119,7 @@ async function lockFreeKey(workMs) {
   return performance.now() - calledAt - workedMs;
 }
 
-/**
- * Background work, such as starting a thread, must count against this lock and not slow down the next one.
- */
+/** Background work must count against this lock, and not slow down the next one. */
 async function untilIdle() {
   await lock?.drain?.();
   for (let check = 0; check < IDLE.maxChecks; check++) {

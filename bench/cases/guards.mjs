@@ -1,10 +1,7 @@
 /** Compares sequential writes with and without a guard. */
-import { createServer } from "node:http";
 import { Redis } from "ioredis";
 import mysql from "mysql2/promise";
 import pg from "pg";
-import { httpGuard, fencingHeaders } from "../../dist/lib/guard/http.js";
-import { memoryGuard } from "../../dist/lib/guard/memory.js";
 import { checkMysqlToken, mysqlMarksSchema } from "../../dist/lib/guard/mysql.js";
 import { checkPostgresToken, postgresMarksSchema } from "../../dist/lib/guard/postgres.js";
 import { redisGuard } from "../../dist/lib/guard/redis.js";
@@ -38,24 +35,6 @@ const GUARDS = {
       schema: mysqlMarksSchema(),
       guard: () => checkMysqlToken(connection, lease),
     });
-  },
-
-  "`httpGuard` with `memoryGuard`: an empty PUT": async ({ after }) => {
-    const guard = httpGuard({ marks: memoryGuard().marks });
-    const server = createServer((request, response) => {
-      if (request.url === "/guarded") guard.middleware(request, response, () => response.end());
-      else response.end();
-    });
-    await new Promise((resolve) => server.listen(0, "127.0.0.1", resolve));
-    after(() => server.closeAllConnections());
-    after(() => server.close());
-    const send = async (path, headers) => {
-      const url = `http://127.0.0.1:${server.address().port}/${path}`;
-      const response = await fetch(url, { method: "PUT", headers });
-      if (response.status !== 200) throw new Error(`status ${response.status}`);
-      await response.text();
-    };
-    return [() => send("plain", {}), () => send("guarded", { ...fencingHeaders(lease) })];
   },
 };
 

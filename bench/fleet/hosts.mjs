@@ -13,8 +13,7 @@ const WAIT_MS = 20_000;
 
 export const HOSTS = {
   async [OURS](urls, label) {
-    // These hosts share a process, and each could otherwise start a renewal thread in it.
-    const locker = await openLocker({ backends: urls, file: false, label, waitMs: WAIT_MS, maxBlockMs: 0 });
+    const locker = await openLocker({ backends: urls, file: false, label, waitMs: WAIT_MS });
     // Failed calls are counted instead.
     locker.on("warning", () => undefined);
     await initIfNew(locker);
@@ -38,7 +37,7 @@ export const HOSTS = {
       new Proxy(backend.open(deployment), {
         get: (store, name) => (name === "wakeUps" ? undefined : (store[name]?.bind?.(store) ?? store[name])),
       });
-    const locker = createLocker({ backends: [{ ...backend, open }], label, waitMs: WAIT_MS, maxBlockMs: 0 });
+    const locker = createLocker({ backends: [{ ...backend, open }], label, waitMs: WAIT_MS });
     locker.on("warning", () => undefined);
     await locker.withLock(label, () => undefined);
     return { lock: (key, job) => locker.withLock(key, job) };

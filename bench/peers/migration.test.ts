@@ -1,7 +1,4 @@
-/**
- * Runs the code of docs/locking/migration-guide.md in two processes, which compete for a lock or for a
- * scheduled job.
- */
+/** Runs the code of docs/locking/migration-guide.md in two processes, which compete for a lock. */
 import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
@@ -11,9 +8,7 @@ import { describeWithServer } from "../../test/tools/servers/needs.js";
 import { startRedis, type RunningRedis } from "../../test/tools/servers/redis-server.js";
 import { initServers } from "../../test/tools/init-servers.js";
 
-const page = ["docs/locking/migration-guide.md", "docs/jobs/switching.md"]
-  .map((file) => readFileSync(root + file, "utf8"))
-  .join("\n");
+const page = readFileSync(`${root}docs/locking/migration-guide.md`, "utf8");
 
 /** Today's release of each application. */
 const TODAY = {
@@ -47,9 +42,6 @@ const SKIPPING_TODAY: Readonly<Record<string, string>> = {
 
 /** "redlock 4" is installed beside the beta. */
 const packageOf = (library: string): string => library.replace(" ", "-");
-
-/** How many runs of a scheduled job a test waits for. */
-const REPORTS = 4;
 
 type Release = "today" | "first" | "second";
 
@@ -125,15 +117,8 @@ await describeWithServer("redis-7", "the migration guide", () => {
       expect(await runs("after", pairs)).toEqual(each(pairs, 2));
     });
 
-    test("a cron job runs once throughout both rollouts, and from the first release on even if a pod is late", async () => {
-      const pairs = rollouts("today", "onceWithOld", "once");
-      expect(await runs("during", pairs)).toEqual(each(pairs, 1));
-      const recorded = pairs.filter((pair) => !pair.includes("today"));
-      expect(await runs("after", recorded)).toEqual(each(recorded, 1));
-    });
-
-    test("a job runs twice with the functions that the guide warns against", async () => {
-      const pairs = ["waitForNew waitForNew", "tryBoth once"];
+    test("a job runs twice with the function that the guide warns against", async () => {
+      const pairs = ["waitForNew waitForNew"];
       expect(await runs("during", pairs)).toEqual(each(pairs, 2));
     });
 
@@ -163,42 +148,7 @@ await describeWithServer("redis-7", "the migration guide", () => {
     );
     expect(await project.run(process.execPath, ["waiting.mjs"])).toBe("held\n");
   });
-
-  test("from node-cron, two instances never run the same scheduled time", async () => {
-    const name = "from-node-cron";
-    await project.write(`${name}.mjs`, schedulerProgram("From node-cron", name));
-    const env = { QUORUM_LOCK_BACKENDS: server.url };
-    const printed = await Promise.all([1, 2].map(() => project.run(process.execPath, [`${name}.mjs`], env)));
-
-    const reports = printed.join("").trim().split("\n");
-    expect(reports.length).toBeGreaterThanOrEqual(REPORTS);
-    expect(reports).toEqual([...new Set(reports)]);
-  });
 });
-
-/**
- * The code under a heading, with a job that is due every second. Exits once the instances have printed enough
- * reports.
- */
-function schedulerProgram(heading: string, name: string): string {
-  const [, section = ""] = page.split(`### ${heading}\n`);
-  const [, code = ""] = /^```ts\n([\s\S]*?)^```$/m.exec(section) ?? [];
-  return `import { Redis } from "ioredis";
-const score = new Redis(process.env.QUORUM_LOCK_BACKENDS);
-const print = console.log;
-console.log = (report) => {
-  print(report);
-  void score.incr("${name}:reports");
-};
-
-// Neither instance may finish before the other has started.
-await score.incr("${name}:instances");
-while ((await score.get("${name}:instances")) !== "2");
-
-${code.replaceAll("0 3 * * *", "* * * * * *").replaceAll("nightly-report", name)}
-setInterval(async () => Number(await score.get("${name}:reports")) >= ${REPORTS} && process.exit(), 50);
-`;
-}
 
 /** The pairs of releases that can meet during two rollouts, in both orders. */
 function rollouts(today: string, first: string, second: string): readonly string[] {
@@ -218,19 +168,13 @@ function rollouts(today: string, first: string, second: string): readonly string
  */
 function skippingPod(library: string, server: RunningRedis): string {
   const [setup] = program(library, "", server).split("const releases");
-  const shared = ["Code that skips a held lock", "From a lock library"].map(
-    (heading) => /^```mjs\n(.*?)^```$/ms.exec(page.split(`### ${heading}\n`)[1] ?? "")?.[1],
-  );
-  // Last due half a day ago, so that no scheduled time passes during a test.
-  const cron = `0 ${(new Date().getUTCHours() + 12) % 24} * * *`;
-  return `${setup}${shared.join("")}
-const schedule = { cron: "${cron}" };
+  const [, shared] =
+    /^```mjs\n(.*?)^```$/ms.exec(page.split("### Code that skips a held lock\n")[1] ?? "") ?? [];
+  return `${setup}${shared}
 export const today = ${SKIPPING_TODAY[library]};
 export const tryBoth = tryWithOldAndNew;
 export const tryNew = (key, job) => locker.tryWithLock(key, job);
 export const waitForNew = (key, job) => locker.withLock(key, job);
-export const onceWithOld = (key, job) => runOnceWithOld(key, schedule, job);
-export const once = (key, job) => createJobs(locker).runOnce(key, schedule, job);
 `;
 }
 

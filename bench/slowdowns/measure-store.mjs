@@ -111,12 +111,7 @@ async function measure(servers, condition) {
 async function openLockers(url, count) {
   const lockers = [];
   while (lockers.length < count) {
-    // These hosts share a process, and each could otherwise start a renewal thread in it.
-    const locker = await openLocker({
-      backends: [url.href + (store.query ?? "")],
-      file: false,
-      maxBlockMs: 0,
-    });
+    const locker = await openLocker({ backends: [url.href + (store.query ?? "")], file: false });
     tools.after(() => locker.close());
     // Failed calls and lost leases are counted instead.
     locker.on("warning", () => undefined);

@@ -6,15 +6,7 @@ import FINDINGS from "../planted/mutant-findings.json" with { type: "json" };
 import { coverage, FILES, isTrusted, linksIn, PAGE, section, SRC } from "../tools/trusted-files.js";
 
 /** The checkers of the simulation that stand for a safety guarantee. */
-const SAFETY_CHECKERS = [
-  "exclusion",
-  "tokens",
-  "stale writes",
-  "resurrection",
-  "loss signal",
-  "runs",
-  "sharing",
-];
+const SAFETY_CHECKERS = ["exclusion", "tokens", "stale writes", "resurrection", "loss signal", "sharing"];
 
 test("every link leads to the file that it names, or to one that declares the function", () => {
   const wrong = linksIn(PAGE).filter(({ name, path }) => {

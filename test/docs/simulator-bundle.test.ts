@@ -13,5 +13,5 @@ test("the simulator has a browser substitute for everything that the library imp
     write: false,
   });
   const modules = output.flatMap((file) => (file.type === "chunk" ? file.moduleIds : []));
-  expect(modules.filter((id) => id.includes("/src/jobs/"))).not.toEqual([]);
+  expect(modules.filter((id) => id.includes("/src/core/locker/"))).not.toEqual([]);
 });

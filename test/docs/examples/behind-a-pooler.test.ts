@@ -1,6 +1,6 @@
 /**
  * The examples that use pg, behind a PgBouncer with its default settings, which rejects unknown startup
- * parameters. `billing.test.ts` does the same for the billing example.
+ * parameters.
  */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";

@@ -9,18 +9,11 @@ import { pipeline } from "node:stream/promises";
 import { compileFunction } from "node:vm";
 import ts from "typescript-6";
 import { expect, test } from "vitest";
-import type { Locker } from "../../../src/index.js";
-import { createJobs } from "../../../src/jobs/index.js";
-import { createWorld, CRON, MINUTE } from "../../unit/jobs/run/ways.js";
 import { createStage, startedClient } from "../../unit/core/locker/stage.js";
 import { root } from "../package/installed.js";
 
 const WORK_MS = 8_000;
-const [, ofJobs] = readFileSync(`${root}docs/jobs/failures.md`, "utf8").split(/^(?=## Returning early)/m);
-const page = readFileSync(`${root}docs/locking/common-mistakes.md`, "utf8").replace(
-  /^(?=## Spelling a key)/m,
-  ofJobs ?? "",
-);
+const page = readFileSync(`${root}docs/locking/common-mistakes.md`, "utf8");
 const mistakes = [
   ...page.matchAll(/^## (.*)\n([^]*?)```javascript\n\/\/ Wrong\n([^`]*)\/\/ Right\n([^`]*)```/gm),
 ].map(([, name, text = "", wrong = "", right = ""]) => ({
@@ -101,46 +94,8 @@ test("every example is found", () => {
   expect(mistakes).toHaveLength(page.split("// Wrong").length - 1);
 });
 
-const AT_SHUTDOWN = "Returning early at shutdown";
-
-test(AT_SHUTDOWN, async () => {
-  const CUSTOMERS = 200;
-  async function billedDuringDeployment(code: string): Promise<number> {
-    const { host, time, wait } = await createWorld(1);
-    let billed = 0;
-    const startHost = async (isStopping: () => boolean): Promise<Locker> => {
-      const { locker } = host();
-      const names = {
-        jobs: createJobs(locker),
-        cron: CRON,
-        isStopping,
-        unbilled: () => Array.from({ length: CUSTOMERS - billed }),
-        bill: () => time.sleep(1_000).then(() => billed++),
-      };
-      await compileFunction(
-        `return (async () => { ${code} })();`,
-        Object.keys(names),
-      )(...Object.values(names));
-      return locker;
-    };
-
-    let isDeploying = false;
-    const old = await startHost(() => isDeploying);
-    await time.advance(MINUTE + 8_000);
-    await startHost(() => false);
-    isDeploying = true;
-    await wait(old.close({ drainMs: 20_000 }));
-    await time.advance(5 * MINUTE);
-    return billed;
-  }
-
-  const { wrong = "", right = "" } = mistakes.find(({ name }) => name === AT_SHUTDOWN) ?? {};
-  expect(await billedDuringDeployment(wrong)).toBeOneOf([7, 8]);
-  expect(await billedDuringDeployment(right)).toBe(CUSTOMERS);
-});
-
 // middleware.test.ts runs the others, with Express.
-test.each(mistakes.filter(({ name, wrong }) => name !== AT_SHUTDOWN && !wrong.includes("app.post")))(
+test.each(mistakes.filter(({ wrong }) => !wrong.includes("app.post")))(
   "$name",
   async ({ wrong, right, warnings, overlaps, isStuck }) => {
     const harm = { mostAtOnce: overlaps ? 2 : 1, isStuck };

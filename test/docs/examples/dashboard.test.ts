@@ -3,11 +3,10 @@
  * is changed.
  */
 import { spawn } from "node:child_process";
-import { createJobs } from "../../../src/jobs/index.js";
 import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { NEVER, startHost } from "../../cli/running-dashboard.js";
-import { pageWith, send, urlWith } from "../../tools/dashboard-client.js";
+import { startHost } from "../../cli/running-dashboard.js";
+import { pageWith, send } from "../../tools/dashboard-client.js";
 import { freePort } from "../../tools/servers/free-port.js";
 import { install, root, type Installed } from "../package/installed.js";
 
@@ -21,37 +20,21 @@ export async function userOf({ headers: { cookie } }: { headers: { cookie?: stri
   return cookie === undefined ? undefined : {  isOnCall: cookie === "alice" };
 }`;
 
-const nestOn = (adapter: string): string => `${example("NestJS")}
-import { Module } from "@nestjs/common";
-import { NestFactory } from "@nestjs/core";
-import { ExpressAdapter } from "@nestjs/platform-express";
-import { FastifyAdapter } from "@nestjs/platform-fastify";
-import { LockModule } from "quorum-lock/nestjs";
-
-@Module({ imports: [LockModule.forRoot()], controllers: [LocksController] })
-class AppModule {}
-const app = await NestFactory.create(AppModule, new ${adapter}, { logger: ["error"] });
-await app.listen(3000, "127.0.0.1");`;
-
 const PROGRAMS = {
   http: example("node:http"),
   express: example("Express"),
   fastify: example("Fastify"),
-  "nest-express": nestOn("ExpressAdapter()"),
-  "nest-fastify": nestOn("FastifyAdapter({ routerOptions: { ignoreTrailingSlash: true } })"),
 };
 
 let project: Installed;
 beforeAll(async () => {
-  const nest = ["common", "core", "platform-express", "platform-fastify"].map((name) => `@nestjs/${name}`);
-  project = await install(["@types/node", "@types/express", "express", "fastify", "libsql", ...nest]);
+  project = await install(["@types/node", "@types/express", "express", "fastify", "libsql"]);
   await project.write("package.json", '{ "type": "module" }');
   await project.write("login.ts", LOGIN);
   for (const [name, code] of Object.entries(PROGRAMS)) {
     await project.write(`${name}.ts`, code.replace("3000", "Number(process.env.PORT)"));
   }
-  const flags =
-    "--module nodenext --target es2023 --strict --skipLibCheck --types node --experimentalDecorators --emitDecoratorMetadata";
+  const flags = "--module nodenext --target es2023 --strict --skipLibCheck --types node";
   await project.tsc([...flags.split(" "), ...Object.keys(PROGRAMS).map((name) => `${name}.ts`)]);
 });
 afterAll(() => project.remove());
@@ -59,7 +42,7 @@ afterAll(() => project.remove());
 test.each(Object.keys(PROGRAMS))("%s serves it with and without a trailing slash", async (name) => {
   const backend = `sqlite:${project.dir}/${name}.db`;
   const host = await startHost([backend], "web-1");
-  await createJobs(host).schedule("report", NEVER, () => undefined);
+  await host.acquire("nightly-report");
   const port = await freePort();
   const env = { ...process.env, PORT: String(port), QUORUM_LOCK_BACKENDS: backend };
   const child = spawn(process.execPath, [`${name}.js`], {
@@ -70,8 +53,8 @@ test.each(Object.keys(PROGRAMS))("%s serves it with and without a trailing slash
   onTestFinished(() => void child.kill("SIGKILL"));
 
   for (const path of ["/locks", "/locks/"]) {
-    const url = urlWith(new URL(path, `http://127.0.0.1:${port}`), { job: "report" });
-    await pageWith(url, "not run yet", { cookie: "alice" });
+    const url = new URL(path, `http://127.0.0.1:${port}`);
+    await pageWith(url, "nightly-report", { cookie: "alice" });
     expect((await send(url)).status).toBe(403);
     expect((await send(url, "GET", { cookie: "bob" })).status).toBe(403);
   }

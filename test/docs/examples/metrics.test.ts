@@ -14,7 +14,6 @@ import { memory } from "../../../src/backends/memory.js";
 import { createLocker, type Locker } from "../../../src/index.js";
 import { createMetricsExporter, type MetricsExporter } from "../../../src/integrations/prometheus.js";
 import { faulty } from "../../../src/testing/index.js";
-import { createJobs } from "../../../src/jobs/index.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { startPrometheus, type RunningPrometheus } from "../../tools/servers/start-prometheus.js";
 import { waitUntil } from "../../tools/servers/wait-until.js";
@@ -44,7 +43,7 @@ function sent(expr: string): string {
 }
 
 function namesIn(text: string): readonly string[] {
-  return [...new Set(text.match(/\bdlock_(?:lock|backend|job)_\w+/g))].sort();
+  return [...new Set(text.match(/\bdlock_(?:lock|backend)_\w+/g))].sort();
 }
 
 await describeWithServer("prometheus", "the dashboard and the alerts", (name) => {
@@ -61,25 +60,10 @@ await describeWithServer("prometheus", "the dashboard and the alerts", (name) =>
     cycles++;
   }
 
-  /** A job that has failed once and then succeeded, so that it has every metric and raises no alert. */
-  async function startJob(): Promise<void> {
-    let runs = 0;
-    const job = await createJobs(locker).schedule("yearly", { cron: "0 0 29 2 *" }, () => {
-      if (++runs === 1) throw new Error("no disk");
-    });
-    await expect(job.trigger()).rejects.toThrow("no disk");
-    await job.trigger();
-    await waitUntil(
-      { what: "the schedule", timeoutMs: 10_000 },
-      async () => createJobs(locker).status()[0]?.cron !== undefined,
-    );
-  }
-
   beforeAll(async () => {
     locker = createLocker({ backends, ttlMs: 1_000 });
     locker.on("warning", () => undefined);
     page = createMetricsExporter(locker, { groupKey: (key) => key.slice(0, key.indexOf(":")) });
-    await startJob();
     server = createServer((_request, response) => {
       response.setHeader("content-type", page.contentType);
       response.end(page.text());
@@ -88,12 +72,7 @@ await describeWithServer("prometheus", "the dashboard and the alerts", (name) =>
     folder = await mkdtemp(join(tmpdir(), "quorum-lock-alerts-"));
     const fast = join(folder, "alerts.yaml");
     // So that the locks of the other tests are long ago.
-    await writeFile(
-      fast,
-      readFileSync(ALERTS, "utf8")
-        .replaceAll(/\[[13]m\]/g, "[3s]")
-        .replace("> 300", "> 3"),
-    );
+    await writeFile(fast, readFileSync(ALERTS, "utf8").replaceAll(/\[[13]m\]/g, "[3s]"));
     prometheus = await startPrometheus([(server.address() as AddressInfo).port], fast);
   });
   afterAll(async () => {
@@ -125,7 +104,7 @@ await describeWithServer("prometheus", "the dashboard and the alerts", (name) =>
     if ("missing" in found) throw new Error(found.missing);
     const promtool = join(dirname(found.command), "promtool");
     expect(execFileSync(promtool, ["check", "metrics"], { input: page.text(), encoding: "utf8" })).toBe("");
-    expect(execFileSync(promtool, ["check", "rules", ALERTS], { encoding: "utf8" })).toMatch(/7 rules found/);
+    expect(execFileSync(promtool, ["check", "rules", ALERTS], { encoding: "utf8" })).toMatch(/3 rules found/);
   });
 
   /**
@@ -201,23 +180,10 @@ await describeWithServer("prometheus", "the dashboard and the alerts", (name) =>
     };
     expect(await alerts()).toEqual([]);
     await locker.acquire("invoice:2");
-    let runs = 0;
-    await createJobs(locker).schedule("report", { cron: "* * * * * *" }, () => {
-      runs++;
-      throw new Error("no disk");
-    });
-    await waitUntil({ what: "a run that fails", timeoutMs: 30_000 }, async () => runs > 0);
     for (const backend of backends.slice(1)) backend.kill();
     // Nothing fails yet: it waits.
     const waiting = locker.acquire("invoice:1", { waitMs: 60_000 });
-    // `job-alerts.test.ts` covers the other three.
-    const expected = [
-      "LockLost",
-      "LockServerDown",
-      "LocksUnavailable",
-      "ScheduledJobFailed",
-      "ScheduledJobSkipped",
-    ];
+    const expected = ["LockLost", "LockServerDown", "LocksUnavailable"];
     await waitUntil({ what: "all alerts", timeoutMs: 30_000, detail: () => page.text() }, async () => {
       const found = await alerts();
       return expected.every((alert) => found.includes(alert));

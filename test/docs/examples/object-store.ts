@@ -6,9 +6,7 @@ import { BackendError, type Backend } from "quorum-lock";
 import {
   addressOf,
   formatRecord,
-  recordText,
   serverAt,
-  type RecordKind,
   type Store,
   type StoreState,
   type Swapped,
@@ -17,8 +15,7 @@ import {
 const DEADLINE_MS = 10_000;
 
 export function objectStore(bucket: string, { name = bucket }: { readonly name?: string } = {}): Backend {
-  const pathOf = (kind: RecordKind, key: string): string =>
-    `${kind}s/${Buffer.from(key).toString("base64url")}`;
+  const pathOf = (key: string): string => `locks/${Buffer.from(key).toString("base64url")}`;
   const fault = (
     code: "BACKEND_TIMEOUT" | "BACKEND_REFUSED",
     detail: string,
@@ -60,15 +57,15 @@ export function objectStore(bucket: string, { name = bucket }: { readonly name?:
   }
 
   const store: Store<string> = {
-    async read(kind, names) {
+    async read(names) {
       // Read the records first, so they can never belong to a later incarnation than the metadata record.
-      const found = await Promise.all(names.map(async (key) => (await get(pathOf(kind, key))).object));
+      const found = await Promise.all(names.map(async (key) => (await get(pathOf(key))).object));
       return { ...(await readMetadata()), found };
     },
     async write([write], { seen, underMetadata }) {
-      const [path, text] = [pathOf(write.kind, write.name), recordText(write)];
+      const [path, text] = [pathOf(write.name), formatRecord(write.name, write.value)];
       const outcome = await put(path, text, write.version);
-      if (outcome === "conflict" || write.kind === "job" || !underMetadata) return [outcome];
+      if (outcome === "conflict" || !underMetadata) return [outcome];
       if ((await readMetadata()).metadata?.version === seen.metadata?.version) return ["written"];
       // "conflict" promises that nothing was written, so the previous lock is restored.
       const { object } = await get(path);
@@ -79,9 +76,6 @@ export function objectStore(bucket: string, { name = bucket }: { readonly name?:
     swapMetadata: (text, seen) => put("meta", text, seen),
     async list() {
       throw new BackendError("BACKEND_UNSUPPORTED", { backend: name, detail: "it can't list keys" });
-    },
-    async listJobs() {
-      throw new BackendError("BACKEND_UNSUPPORTED", { backend: name, detail: "it can't list jobs" });
     },
     checkHealth: async () => ({
       server: "object store",

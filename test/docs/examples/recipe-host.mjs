@@ -6,7 +6,6 @@ import { randomUUID } from "node:crypto";
 import { EventEmitter, once } from "node:events";
 import { openLocker } from "quorum-lock/config";
 import { postgresGuard } from "quorum-lock/guard/postgres";
-import { createJobs } from "quorum-lock/jobs";
 
 const locker = await openLocker();
 const replies = new EventEmitter().setMaxListeners(0);
@@ -29,13 +28,12 @@ const outcomeOf = (promise) =>
   );
 
 const commands = {
-  async workAndShutDown({ key, inner }) {
+  async workAndShutDown({ key, closing }) {
     const { work } = await import("./queue.mjs");
     const run = async () => {
       await globalThis.charge(key);
-      void locker.close({ drainMs: 30_000 });
-      if (inner === "runOnce") await createJobs(locker).runOnce("ledger", { everyMs: 1 }, () => undefined);
-      else await locker.withLock("ledger", () => undefined);
+      void locker.close(closing);
+      await locker.withLock("ledger", () => undefined);
     };
     return outcomeOf(work(locker, { key, run, requeue: () => globalThis.requeue(key) }));
   },

@@ -34,11 +34,7 @@ beforeAll(async () => {
     "order.mts": recipe("Release a lock in another process", "docs/locking/recipes.md"),
     "retry.mts": recipe("Retrying", "docs/reference/errors.md").replace("30_000", "0"),
     "throttle.mts": recipe("Throttle"),
-    "cooldown.mts": recipe("Cooldown"),
     "next.mts": recipe("Next.js"),
-    "day.mts": recipe("The day or month of a run", "docs/jobs/scheduled-jobs.md"),
-    "export.mts": recipe("Incremental jobs", "docs/jobs/scheduled-jobs.md"),
-    "rerun.mts": recipe("Running a job again", "docs/jobs/failures.md"),
   };
   for (const [file, code] of Object.entries(files)) await project.write(file, code);
   await project.tsc(["--module", "nodenext", "--target", "es2023", "--noCheck", ...Object.keys(files)]);
@@ -86,22 +82,25 @@ await describeWithServer("postgres", "two processes", () => {
   });
 
   test.each([
-    ["withLock", "done"],
-    ["runOnce", "CLOSED"],
-  ])("charge a card once if a worker shuts down before its job's inner %s", async (inner, outcome) => {
-    const charge = vi.fn(async () => undefined);
-    const requeue = vi.fn(async () => undefined);
-    const [a, b] = await Promise.all([
-      startHost(server, { charge, requeue }),
-      startHost(server, { charge, requeue }),
-    ]);
+    ["with a drain", { drainMs: 30_000 }, "done"],
+    ["at once", {}, "CLOSED"],
+  ] as const)(
+    "charge a card once if a worker closes %s, before its job's inner lock",
+    async (_, closing, outcome) => {
+      const charge = vi.fn(async () => undefined);
+      const requeue = vi.fn(async () => undefined);
+      const [a, b] = await Promise.all([
+        startHost(server, { charge, requeue }),
+        startHost(server, { charge, requeue }),
+      ]);
 
-    expect(await a("workAndShutDown", { key: "first", inner })).toBe(outcome);
-    await a("workAndShutDown", { key: "second", inner });
-    expect(requeue.mock.calls).toEqual([["second"]]);
-    await b("workAndShutDown", { key: "second", inner });
-    expect(charge.mock.calls).toEqual([["first"], ["second"]]);
-  });
+      expect(await a("workAndShutDown", { key: "first", closing })).toBe(outcome);
+      await a("workAndShutDown", { key: "second", closing });
+      expect(requeue.mock.calls).toEqual([["second"]]);
+      await b("workAndShutDown", { key: "second", closing });
+      expect(charge.mock.calls).toEqual([["first"], ["second"]]);
+    },
+  );
 
   test("hand over a lock, free it if the queue is down, and reject a stale message", async () => {
     const pool = new pg.Pool({ connectionString: server.url });
@@ -207,82 +206,6 @@ test("Next.js keeps its locker across reloads, but not a failure to open it", as
   expect(printed).toBe("INVALID_CONFIG true\n");
 });
 
-test("a reload replaces a scheduled job, even after a typo, or while another reload is under way", async () => {
-  const printed = await runModule(`
-    process.env.QUORUM_LOCK_BACKENDS = "memory:";
-    const modules = await Promise.all([0, 1, 2, 3].map((version) => import("./next.mjs?" + version)));
-    const ran = [];
-    const load = (version, cron = "* * * * * *") =>
-      modules[version].schedule("digest", { cron }, () => {
-        ran.push(version);
-        if (ran.length < 2) return;
-        console.log(ran.join());
-        process.exit();
-      });
-
-    const first = await load(0, "0 3 * * *");
-    const { code } = await load(1, "typo").catch((error) => error);
-    const [second] = await Promise.all([load(2, "0 3 * * *"), load(3)]);
-    console.log(code, String(first.nextRunAt), String(second.nextRunAt));
-  `);
-  expect(printed).toBe("INVALID_OPTION undefined undefined\n3,3\n");
-});
-
-test("a daily job names each day once, also when daylight saving time begins", async () => {
-  const printed = await runModule(`
-    import { scheduleReport } from "./day.mjs";
-
-    let run;
-    scheduleReport({ schedule: (name, options, job) => (run = job) }, console.log);
-    for (const midnight of ["2027-03-28T00:00Z", "2027-03-28T23:00Z"]) run({ scheduledAt: new Date(midnight) });
-  `);
-  expect(printed).toBe("2027-03-28\n2027-03-29\n");
-});
-
-test("an incremental job exports a row that is timestamped before a run, but committed after it", async () => {
-  const printed = await runModule(`
-    import { openLocker } from "quorum-lock/config";
-    import { createJobs } from "quorum-lock/jobs";
-    import { scheduleExport } from "./export.mjs";
-
-    const committed = [];
-    const locker = await openLocker({ backends: ["memory:"] });
-    // Only the two runs below start, whatever the time is now.
-    let run;
-    scheduleExport({ schedule: (name, options, job) => (run = job) }, async (after, until) => {
-      for (const { id, at } of committed) if (at > after && at <= until) console.log(id);
-    });
-    const hour = new Date().setMinutes(0, 0, 0) - 3_600_000;
-    await createJobs(locker).runOnce("export", { scheduledAt: new Date(hour) }, run);
-    committed.push({ id: "late", at: hour - 1_000 });
-    await createJobs(locker).runOnce("export", { scheduledAt: new Date(hour + 3_600_000) }, run);
-    await locker.close();
-  `);
-  expect(printed).toBe("late\n");
-});
-
-test("an operator reruns a failed period until it has succeeded, and no further", async () => {
-  const printed = await runModule(`
-    import { openLocker } from "quorum-lock/config";
-    import { createJobs } from "quorum-lock/jobs";
-    import { rerunIfFailed } from "./rerun.mjs";
-
-    const locker = await openLocker({ backends: ["memory:"] });
-    const scheduledAt = new Date(new Date().setMinutes(0, 0, 0) - 3_600_000);
-    let failuresLeft = 2;
-    const report = (run) => {
-      if (failuresLeft-- > 0) throw new Error("disk full");
-      console.log(+run.scheduledAt === +scheduledAt ? "same period" : "other period");
-    };
-    await createJobs(locker).runOnce("report", { scheduledAt }, report).catch(() => undefined);
-
-    const job = await createJobs(locker).schedule("report", { cron: "0 0 29 2 *" }, report);
-    for (let i = 0; i < 3; i++) console.log(await rerunIfFailed(createJobs(locker), job).then(String, String));
-    await locker.close();
-  `);
-  expect(printed).toBe("Error: disk full\nsame period\ntrue\nfalse\n");
-});
-
 await describeWithServer("redis-7", "the advice on retrying", () => {
   test("defers work that hasn't started, but not work whose inner lock or extension has failed", async () => {
     const server = await startRedis();
@@ -313,13 +236,12 @@ await describeWithServer("redis-7", "the advice on retrying", () => {
   });
 });
 
-test("a throttle and a cooldown last for an hour, without a request or a warning", async () => {
+test("a throttle lasts for an hour, without a request or a warning", async () => {
   const printed = await runModule(`
     import { createLocker } from "quorum-lock";
     import { memory } from "quorum-lock/memory";
     import { createVirtualTime, faulty } from "quorum-lock/testing";
     import { throttle } from "./throttle.mjs";
-    import { withCooldown } from "./cooldown.mjs";
 
     const MINUTE = 60_000;
     const time = createVirtualTime({ seed: 1 });
@@ -327,23 +249,16 @@ test("a throttle and a cooldown last for an hour, without a request or a warning
     const locker = createLocker({ backends: [backend], system: time.process() });
     for (const name of ["lost", "warning"]) locker.on(name, console.log);
 
-    for (const attempt of [
-      () => throttle(locker, "reminder", 60 * MINUTE),
-      () => withCooldown(locker, "sync", 60 * MINUTE, () => time.sleep(2 * MINUTE)),
-    ]) {
-      const passes = () => time.until(attempt(), { limitMs: 3 * MINUTE });
-      const first = await passes();
-      const calls = JSON.stringify(backend.calls);
-      await time.advance(59 * MINUTE);
-      const wasIdle = JSON.stringify(backend.calls) === calls;
-      const early = await passes();
-      await time.advance(2 * MINUTE);
-      console.log(JSON.stringify({ first, wasIdle, early, late: await passes() }));
-    }
+    const passes = () => time.until(throttle(locker, "reminder", 60 * MINUTE), { limitMs: MINUTE });
+    const first = await passes();
+    const calls = JSON.stringify(backend.calls);
+    await time.advance(59 * MINUTE);
+    const wasIdle = JSON.stringify(backend.calls) === calls;
+    const early = await passes();
+    await time.advance(2 * MINUTE);
+    console.log(JSON.stringify({ first, wasIdle, early, late: await passes() }));
   `);
-  expect(printed).toBe(
-    `${JSON.stringify({ first: true, wasIdle: true, early: false, late: true })}\n`.repeat(2),
-  );
+  expect(printed).toBe(`${JSON.stringify({ first: true, wasIdle: true, early: false, late: true })}\n`);
 });
 
 /** The first block of code under the heading that starts with these words. */

@@ -34,20 +34,13 @@ const programs = [
   { name: "Fastify", code: blockOf("mjs") },
 ];
 
-const [, scheduler = ""] =
-  /```ts\n([\s\S]*?)^```$/m.exec(readFileSync(`${root}docs/jobs/scheduled-jobs.md`, "utf8")) ?? [];
-
 /** Work that ignores its abort signal, and keeps the event loop alive. */
 const STUCK = 'new Promise(() => setInterval(() => console.log("working"), 50))';
 
 /** The examples with stuck work instead of theirs, and with shorter waits. */
-const stuckPrograms = [...programs, { name: "schedule", code: scheduler }].map(({ name, code }) => ({
+const stuckPrograms = programs.map(({ name, code }) => ({
   name,
-  code: code
-    .replace("sleep(500)", STUCK)
-    .replace(/console\.log\(.*\); \/\/ your job/, `return ${STUCK};`)
-    .replace("0 3 * * *", "* * * * * *")
-    .replaceAll(/\b\d\d_000\b/g, "200"),
+  code: code.replace("sleep(500)", STUCK).replaceAll(/\b\d\d_000\b/g, "200"),
 }));
 
 test("no other example closes the locker in a signal handler", () => {
@@ -55,11 +48,8 @@ test("no other example closes the locker in a signal handler", () => {
   const closing = examples.filter((code) =>
     /(process\.on(ce)?|function shutDown)\([\s\S]*\.close\(/.test(code),
   );
-  // A copy of a handler that is tested below needs no test of its own.
-  const [handler = "?"] = /^ *process\.once\(.*$/m.exec(scheduler) ?? [];
-  const others = closing.filter((code) => code.includes(scheduler) || !code.includes(handler));
   // `start.test.ts` does the same with the worker of the start page.
-  expect(others.filter((code) => !code.includes("// worker.mjs"))).toHaveLength(stuckPrograms.length);
+  expect(closing.filter((code) => !code.includes("// worker.mjs"))).toHaveLength(stuckPrograms.length);
 });
 
 await describeWithServer("redis-7", "a server that gets SIGTERM", (server) => {
@@ -126,7 +116,7 @@ await describeWithServer("redis-7", "a server that gets SIGTERM", (server) => {
       try {
         let isWorking = false;
         child.stdout.on("data", () => (isWorking = true));
-        const key = name === "schedule" ? "nightly-report" : `stuck-${name}`;
+        const key = `stuck-${name}`;
         await waitUntil({ what: "the job", timeoutMs: 30_000 }, async () => {
           // It fails until the server listens, and never gets a response.
           fetch(`http://127.0.0.1:${port}/reports/${key}`, { method: "POST" }).catch(() => undefined);

@@ -10,8 +10,6 @@ import { describeWithServer } from "../../tools/servers/needs.js";
 import { startServer } from "../../tools/servers/start-server.js";
 import { root } from "../package/installed.js";
 
-const DUE = new Date(new Date().setMilliseconds(0)).toISOString();
-
 const pageOf = (name: string): string => readFileSync(join(root, `docs/${name}.md`), "utf8");
 
 const ADVICE = {
@@ -70,7 +68,7 @@ function tableIn(advice: string): string {
 }
 
 function pay(url: string): Promise<string> {
-  return cli(`run --backend ${url} --key salaries --scheduled-at ${DUE} -- echo paid`);
+  return cli(`run --backend ${url} --key salaries --wait 0 --min-hold 1h -- echo paid`);
 }
 
 async function cli(command: string): Promise<string> {

@@ -1,11 +1,9 @@
 /** The table in docs/locking/comparison.md that compares quorum-lock with examples/lease-table.mjs. */
-import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import pg from "pg";
 import { expect } from "vitest";
 import { postgres } from "../../../src/backends/postgres.js";
 import { createLocker, type Locker } from "../../../src/index.js";
-import { createJobs } from "../../../src/jobs/index.js";
 import { test } from "../../stores/postgres/replication.js";
 import { eventually, type Kit } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
@@ -65,34 +63,6 @@ await describeWithServer("postgres", "a lease table of your own", () => {
     expect(wasTold).toBe(kind === "quorum-lock");
   });
 
-  test.for(KINDS)("%s: a callback that blocks the event loop", async (kind, { postgresServer, after }) => {
-    const server = await postgresServer();
-    const { pool, locks } = hostOn(server, server.url, after);
-    await pool.query(SCHEMA);
-    const tries =
-      kind === "lease table"
-        ? `tryWithLease(pool, "job", ${TTL_MS}, () => {})`
-        : `createLocker({ backends: [postgres(pool)], maxValidityMs: ${TTL_MS} }).tryWithLock("job", () => {})`;
-    const rival = `
-      import pg from "pg";
-      import { createLocker } from "quorum-lock";
-      import { postgres } from "quorum-lock/postgres";
-      import { tryWithLease } from "./examples/lease-table.mjs";
-      const pool = new pg.Pool({ connectionString: "${server.url}" });
-      await new Promise((resolve) => setTimeout(resolve, ${1.5 * TTL_MS}));
-      process.stdout.write((await ${tries}) ? "second holder" : "held");
-      process.exit();`;
-
-    let said = "";
-    await locks[kind]("job", () => {
-      said = execFileSync(process.execPath, ["--input-type=module", "-e", rival], {
-        cwd: root,
-        encoding: "utf8",
-      });
-    });
-    expect(said).toBe(kind === "quorum-lock" ? "held" : "second holder");
-  });
-
   test.for(KINDS)(
     "%s: a failover that loses a lock",
     async (kind, { postgresServer, copyOf, admin, after }) => {
@@ -123,11 +93,10 @@ await describeWithServer("postgres", "a lease table of your own", () => {
     const hosts = [hostOn(server, server.url, after), hostOn(server, server.url, after)];
     await hosts[0]?.pool.query(SCHEMA);
     const runs = { table: 0, ours: 0 };
-    const scheduledAt = new Date(Math.floor(Date.now() / 1_000) * 1_000);
 
     for (const { locks, locker } of hosts) {
       await locks["lease table"]("job", () => runs.table++);
-      await createJobs(locker).runOnce("job", { scheduledAt }, () => runs.ours++);
+      await locker.tryWithLock("job", { minHoldMs: 600_000 }, () => runs.ours++);
     }
     expect(runs).toEqual({ table: 2, ours: 1 });
   });

@@ -3,13 +3,7 @@
  * runs, is tested and bundled. Of the optional packages only ioredis is installed, and the API of
  * OpenTelemetry, without which its entry point makes no sense.
  */
-import { execFile } from "node:child_process";
-import { rename } from "node:fs/promises";
-import { promisify } from "node:util";
-import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { initServers } from "../../tools/init-servers.js";
-import { describeWithServer } from "../../tools/servers/needs.js";
-import { startServer } from "../../tools/servers/start-server.js";
+import { afterAll, beforeAll, expect, test } from "vitest";
 import { MAX_NPM_INSTALL_MS, npmInstall, type Installed } from "../package/installed.js";
 import { CONFIG, REQUIRING, SAID, SERVICE, START } from "../package/service.js";
 
@@ -141,46 +135,3 @@ test("bundlers take the package by import and by require, and the bundles run", 
     expect(await project.run(process.execPath, [bundle]), bundle).toBe(`${SAID}\n${SAID}\n`);
   }
 });
-
-const BLOCKING = `
-import { openLocker } from "quorum-lock/config";
-
-const block = () => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 12_000);
-openLocker({ backends: [process.env.BACKEND] }).then(async (locker) => {
-  await locker.withLock("job", { ttlMs: 10_000 }, block);
-  await locker.close();
-  console.log("kept");
-});
-`;
-
-await describeWithServer(
-  "redis-7",
-  "a bundle that has moved, and is started by a launcher as on Lambda",
-  (name) => {
-    test.each([
-      "esbuild blocking.mjs --bundle --platform=node --outfile=moved/main.js",
-      "webpack ./blocking.mjs --mode=none --target=node --output-path=moved",
-      "rspack build --config blocking.config.mjs --mode=production",
-    ])("keeps the lock of a blocked callback: %s", async (command) => {
-      await project.write("package.json", "{}");
-      await project.write("blocking.mjs", BLOCKING);
-      await project.write(
-        "blocking.config.mjs",
-        RSPACK.replace("both", "blocking").replace("out/rspack", "moved"),
-      );
-      const [bundler = "", ...args] = command.split(" ");
-      await project.run(`node_modules/.bin/${bundler}`, args);
-
-      const server = await startServer(name);
-      onTestFinished(() => server.stop());
-      await initServers([server]);
-      const deployed = `${project.dir}-deployed`;
-      await rename(project.dir, deployed);
-      onTestFinished(() => rename(deployed, project.dir));
-
-      const launcher = ["-e", `require(${JSON.stringify(`${deployed}/moved/main.js`)})`];
-      const options = { cwd: "/", env: { ...process.env, BACKEND: server.url } };
-      expect((await promisify(execFile)(process.execPath, launcher, options)).stdout).toBe("kept\n");
-    });
-  },
-);

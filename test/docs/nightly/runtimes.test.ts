@@ -48,28 +48,9 @@ await describeWithServer("redis-7", "locks in", () => {
     await project?.remove();
   });
 
-  test("the newest Node under its permission model, while the job blocks", { timeout: 300_000 }, async () => {
-    await project.write(
-      "blocked.mjs",
-      `
-      import { Redis } from "ioredis";
-      import { createLocker } from "quorum-lock";
-      import { redis } from "quorum-lock/redis";
-      const client = new Redis("redis://127.0.0.1:${server.port}", { lazyConnect: true });
-      const locker = createLocker({ backends: [redis(client)], ttlMs: 10_000 });
-      const block = () => {
-        const until = performance.now() + 14_000;
-        while (performance.now() < until);
-      };
-      const outcome = await locker.withLock("blocked", block).then(() => "kept", ({ code }) => code);
-      console.log(outcome);
-      process.exit();
-      `,
-    );
-    const path = await runtime("node");
+  test("the newest Node under its permission model", { timeout: 300_000 }, async () => {
     const allowed = ["--permission", "--allow-fs-read=*", "--allow-net"];
-    expect(await project.run(path, [...allowed, "blocked.mjs"])).toBe("LEASE_LOST\n");
-    expect(await project.run(path, [...allowed, "--allow-worker", "blocked.mjs"])).toBe("kept\n");
+    expect(await project.run(await runtime("node"), [...allowed, "lock.mjs"])).toBe(`${SAID}\n`);
   });
 
   test("Bun and Deno", { timeout: 300_000 }, async () => {

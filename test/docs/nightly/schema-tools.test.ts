@@ -9,8 +9,6 @@ import { describeWithServers } from "../../tools/servers/needs.js";
 import { startServer } from "../../tools/servers/start-server.js";
 import { MAX_NPM_INSTALL_MS, npmInstall, root, type Installed } from "../package/installed.js";
 
-const DUE = new Date(new Date().setMilliseconds(0)).toISOString();
-
 const POSTGRES = { dialect: "postgresql", core: "pg", client: "pg", marks: postgresMarksSchema() };
 const MYSQL = { dialect: "mysql", core: "mysql", client: "mysql2", marks: mysqlMarksSchema() };
 type Database = typeof POSTGRES & { readonly url: string };
@@ -27,7 +25,7 @@ const TOOLS = [
 
 await describeWithServers(["postgres", "mysql-8.4"], "a schema update", (name) => {
   test.for(TOOLS)(
-    "by %s keeps job records and high-water marks",
+    "by %s keeps locks and high-water marks",
     { timeout: 2 * MAX_NPM_INSTALL_MS },
     async ([, update, packages]) => {
       const project = await npmInstall({ pg: "8.23.1", mysql2: "3.24.5", ...packages });
@@ -37,7 +35,7 @@ await describeWithServers(["postgres", "mysql-8.4"], "a schema update", (name) =
       const database = { ...(name === "postgres" ? POSTGRES : MYSQL), url: server.url };
       const db = knex({ client: database.client, connection: server.url });
       onTestFinished(() => db.destroy());
-      const job = `run --backend ${server.url} --key salaries --scheduled-at ${DUE} -- echo paid`.split(" ");
+      const job = `run --backend ${server.url} --key salaries --wait 0 --min-hold 1h -- echo paid`.split(" ");
       const pay = (): Promise<string> => project.run("node_modules/.bin/quorum-lock", job);
 
       await db.raw(database.marks);

@@ -1,7 +1,4 @@
-/**
- * Yarn Plug'n'Play keeps this package in a zip file, from which our helper processes and threads must start
- * too.
- */
+/** Yarn Plug'n'Play keeps this package in a zip file, from which our helper processes must start too. */
 import { execFile } from "node:child_process";
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -13,15 +10,6 @@ import { startServer } from "../../tools/servers/start-server.js";
 import { MAX_NPM_INSTALL_MS, npmInstall, type Installed } from "../package/installed.js";
 
 const run = promisify(execFile);
-
-const BLOCKING_JOB = `
-import { openLocker } from "quorum-lock/config";
-
-const locker = await openLocker({ ttlMs: 5_000 });
-const block = () => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 7_000);
-console.log(await locker.withLock("blocked", block).then(() => "kept", ({ code }) => code));
-await locker.close();
-`;
 
 await describeWithServer("redis-7", "under Yarn Plug'n'Play", () => {
   let project: Installed;
@@ -36,7 +24,6 @@ await describeWithServer("redis-7", "under Yarn Plug'n'Play", () => {
     const manifest = { dependencies: { "quorum-lock": dependencies["quorum-lock"], ioredis: "6.0.0" } };
     await project.write("my app/package.json", JSON.stringify(manifest));
     await project.write("my app/yarn.lock", "");
-    await project.write("my app/blocked.mjs", BLOCKING_JOB);
 
     const settings = {
       QUORUM_LOCK_BACKENDS: `redis://127.0.0.1:${server.port}`,
@@ -63,10 +50,4 @@ await describeWithServer("redis-7", "under Yarn Plug'n'Play", () => {
     },
     60_000,
   );
-
-  test("the renewal worker keeps the lock of a callback that blocks the event loop", async () => {
-    const { stdout, stderr } = await yarn(["node", "blocked.mjs"]);
-    expect(stdout).toBe("kept\n");
-    expect(stderr).not.toContain("NO_RENEWAL_WORKER");
-  }, 60_000);
 });

@@ -6,8 +6,8 @@ import { expect, onTestFinished, test } from "vitest";
 import { DEPENDENCIES, install, root } from "./installed.js";
 
 const { exports } = JSON.parse(readFileSync(`${root}package.json`, "utf8")) as { exports: object };
-/** These load a framework, whose effects are not ours. */
-const SKIPPED = ["./package.json", "./nestjs", "./opentelemetry"];
+/** OpenTelemetry's effects are not ours. */
+const SKIPPED = ["./package.json", "./opentelemetry"];
 const entryPoints = Object.keys(exports)
   .filter((path) => !SKIPPED.includes(path))
   .map((path) => `quorum-lock${path.slice(1)}`);

@@ -6,9 +6,8 @@ import { root } from "./installed.js";
 const { exports: entries } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as {
   exports: Record<string, unknown>;
 };
-// The NestJS module can't load without NestJS, and has tests of its own: nightly/nestjs.test.ts.
 const names = Object.keys(entries)
-  .filter((entry) => entry !== "./package.json" && entry !== "./nestjs")
+  .filter((entry) => entry !== "./package.json")
   .map((entry) => entry.replace(/^\./, "quorum-lock"));
 
 const ONLY_TYPES = ["quorum-lock/admin"];
@@ -19,14 +18,11 @@ export const SERVICE: string = `
 ${names.map((name, i) => `import * as entry${i} from "${name}";`).join("\n")}
 import { createLocker } from "quorum-lock";
 import { loadConfig } from "quorum-lock/config";
-import { createJobs } from "quorum-lock/jobs";
 import { memory } from "quorum-lock/memory";
 
 export async function main() {
   const locker = createLocker({ backends: [memory(), memory(), memory()] });
   const key = await locker.withLock("nightly", (lease) => lease.key);
-  const schedule = await createJobs(locker).schedule("report", { cron: "0 3 * * *" }, () => {});
-  await schedule.stop();
   await locker.close();
   const fromFile = await loadConfig({ file: "locks.yaml", env: {} });
   await fromFile.close();

@@ -4,7 +4,6 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { install, root, type Installed } from "./installed.js";
 
-const WORKER = "node_modules/quorum-lock/dist/lib/renewal-worker.js";
 const CLI = "node_modules/quorum-lock/dist/bin/main.js";
 
 const LOCK_EMPTY_KEY = `createLocker({ backends: [memory()] }).acquire("").catch((error) => console.log(error.stack));`;
@@ -17,9 +16,6 @@ const PROGRAMS = {
     const { createLocker } = require("quorum-lock");
     const { memory } = require("quorum-lock/memory");
     ${LOCK_EMPTY_KEY}`,
-  "worker.cjs": `
-    const { Worker } = require("node:worker_threads");
-    new Worker("./${WORKER}", { workerData: -1 }).on("error", (error) => console.log(error.stack));`,
   // The CLI only prints a stack trace for an error that it doesn't expect.
   "break-json.cjs": `
     const { parse } = JSON;
@@ -48,10 +44,6 @@ function placeOf(file: string, code: string): string {
 
 test.for(["import.mjs", "require.cjs"])("an error in %s names the line that threw it", async (program) => {
   expect(await runMapped(program)).toContain(placeOf("src/core/options/keys.ts", '"a non-empty string"'));
-});
-
-test("so does an error in the renewal worker's script", async () => {
-  expect(await runMapped("worker.cjs")).toContain(placeOf("src/renewal-worker.ts", "new LeaseTable("));
 });
 
 test("so does an internal error of the CLI", async () => {

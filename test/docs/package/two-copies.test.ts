@@ -4,19 +4,15 @@
  * module is shared.
  */
 import { readFileSync } from "node:fs";
-import type { IncomingMessage, ServerResponse } from "node:http";
 import { expect, test } from "vitest";
 import * as memoryAdapter from "../../../src/backends/memory.js";
 import * as guard from "../../../src/guard/http.js";
-import type * as guardInMemory from "../../../src/guard/memory.js";
 import * as ours from "../../../src/index.js";
 
 const other = <Module>(path: string): Promise<Module> =>
   import(new URL(`../../../dist/${path}`, import.meta.url).href) as Promise<Module>;
 
 const theirs = await other<typeof ours>("index.js");
-const theirGuard = await other<typeof guard>("guard/http.js");
-const { memoryGuard: theirMemoryGuard } = await other<typeof guardInMemory>("guard/memory.js");
 const { memory } = memoryAdapter;
 const { memory: theirMemory } = await other<typeof memoryAdapter>("backends/memory.js");
 
@@ -37,8 +33,6 @@ const MADE = [
   new theirs.QuarantinedError("k"),
   new theirs.AbortedError("k"),
   new theirs.ClosedError(),
-  new theirs.ShutdownError("k"),
-  new theirs.NestedRunError("charge", "billing"),
   new theirs.LeaseLostError(LEASE),
   new theirs.TimeoutError({ key: "k", timeoutMs: 1 }),
   new theirs.StaleTokenError("k", { token: 1, highest: 2 }),
@@ -118,31 +112,8 @@ test("lockers of two copies exclude each other", async () => {
   await Promise.all([one.close(), two.close()]);
 });
 
-test("a handler finds the lease that a guard of another copy let through, and answers its refusals", () => {
-  const headers = { "fencing-key": "account", "fencing-token": "7" };
-  const request = { headers } as unknown as IncomingMessage;
-  const { middleware } = theirGuard.httpGuard({ marks: theirMemoryGuard().marks });
-  middleware(request, {} as ServerResponse, (error) => expect(error).toBeUndefined());
-  expect(guard.getRequestLease(request)).toEqual({ key: "account", token: 7 });
-  expect(Object.keys(request)).toEqual(["headers"]);
+test("a handler answers the refusal of a guard of another copy", () => {
   expect(guard.toProblem(new theirs.StaleTokenError("k", { token: 1, highest: 2 }))).toMatchObject({
     status: 412,
   });
-});
-
-test("a guard refuses with the metadata records of another copy", () => {
-  const marks = theirMemoryGuard().marks;
-  marks.advance({ key: "account", token: 8 });
-  const answered: number[] = [];
-  const response = {
-    set statusCode(status: number) {
-      answered.push(status);
-    },
-    setHeader: () => undefined,
-    end: () => undefined,
-  } as unknown as ServerResponse;
-  const headers = { "fencing-key": "account", "fencing-token": "7" };
-  const next = (): never => expect.fail("it let a stale token pass");
-  guard.httpGuard({ marks }).middleware({ headers } as unknown as IncomingMessage, response, next);
-  expect(answered).toEqual([412]);
 });

@@ -26,7 +26,7 @@ test("no page, example or message links to an online copy of the docs", () => {
 });
 
 test.each([
-  "npx quorum-lock jobs",
+  "npx quorum-lock list",
   "npx -y -p ioredis --package=quorum-lock@latest",
   "npm install --global pg quorum-lock",
   "pnpm dlx quorum-lock",

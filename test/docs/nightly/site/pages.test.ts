@@ -24,7 +24,7 @@ const SEARCHES = {
   semaphore: "/which-lock#",
   "leader election": "/which-lock#",
   mutex: "/which-lock#",
-  cron: "/scheduled-jobs#",
+  cron: "/cron-jobs#",
   stuck: "/runbook#a-job-is-stuck",
 };
 

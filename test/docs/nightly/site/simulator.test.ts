@@ -70,12 +70,6 @@ await describeInBrowser("the simulator", (open) => {
     await playButton(page, "Play again").waitFor();
   });
 
-  test("plays the scenario of runOnce", async () => {
-    const page = await open("/simulator#seed=1&job=once", { hurry: HURRY });
-    await page.locator(".log li").filter({ hasText: "skips the job" }).first().waitFor();
-    await page.locator(".log li").filter({ hasText: "Accepted." }).first().waitFor();
-  });
-
   test("finds no run that breaks with all rules", async () => {
     const page = await open("/simulator");
     await page.getByRole("button", { name: "Keep all the rules" }).click();
