@@ -16,7 +16,7 @@ try {
   try {
     const page = await browser.newPage({ viewport: { width: 1120, height: 600 }, deviceScaleFactor: 1.5 });
     await page.goto(url);
-    await page.getByText("ENOSPC").first().waitFor();
+    await page.getByText("import:customers.csv").first().waitFor();
     await page.screenshot({ path: `${root}docs/public/dashboard.png`, fullPage: true });
   } finally {
     await browser.close();
