@@ -68,7 +68,7 @@ function tableIn(advice: string): string {
 }
 
 function pay(url: string): Promise<string> {
-  return cli(`run --backend ${url} --key salaries --wait 0 --min-hold 1h -- echo paid`);
+  return cli(`run --backend ${url} --key salaries --min-hold 1h -- echo paid`);
 }
 
 async function cli(command: string): Promise<string> {

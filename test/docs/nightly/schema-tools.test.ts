@@ -35,7 +35,7 @@ await describeWithServers(["postgres", "mysql-8.4"], "a schema update", (name) =
       const database = { ...(name === "postgres" ? POSTGRES : MYSQL), url: server.url };
       const db = knex({ client: database.client, connection: server.url });
       onTestFinished(() => db.destroy());
-      const job = `run --backend ${server.url} --key salaries --wait 0 --min-hold 1h -- echo paid`.split(" ");
+      const job = `run --backend ${server.url} --key salaries --min-hold 1h -- echo paid`.split(" ");
       const pay = (): Promise<string> => project.run("node_modules/.bin/quorum-lock", job);
 
       await db.raw(database.marks);

@@ -38,6 +38,7 @@ const MADE = [
   new theirs.StaleTokenError("k", { token: 1, highest: 2 }),
   new theirs.NoTransactionError("checkPostgresToken"),
   new theirs.MarkTableMissingError("marks", { existingTable: "shop.marks" }),
+  new theirs.InvalidHeadersError("Fencing-Key"),
   new theirs.MarkCorruptError("k", "marks"),
   new theirs.DocumentMissingError("k", "accounts"),
   new theirs.GuardBlockedError("k"),
