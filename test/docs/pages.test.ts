@@ -16,7 +16,7 @@ test("every page that a message names is in the package", async () => {
       ...readFileSync(join(ROOT, "src", name), "utf8").matchAll(/\$\{DOCS\}\/[\w/-]+(\.md)?/g),
     ])
     .map(([page]) => page.replace("${DOCS}", DOCS));
-  expect(named.length).toBeGreaterThan(3);
+  expect(named).toContain(`${DOCS}/backends/`);
   // `check` appends the kind of backend to this folder, when a server denies a permission.
   const servers = KINDS.filter(({ kind }) => kind !== "memory" && kind !== "noop");
   const pages = named.flatMap((page) =>
