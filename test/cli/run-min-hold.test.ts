@@ -60,7 +60,7 @@ await describeWithServer("redis-7", "quorum-lock run --min-hold", (server) => {
       "--",
       "true",
     ]);
-    expect(await endOf(run)).toMatch(/^69 quorum-lock: .*refused/);
+    expect(await endOf(run)).toMatch(/^69 quorum-lock: .*ECONNREFUSED/);
   });
 
   test.for(["--wait 1s", "--leader", "--permits 2"])("refuses %s", async (other, { cli }) => {
