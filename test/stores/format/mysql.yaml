@@ -4,7 +4,7 @@ data:
   test.quorum_lock:
     columns:
       - k varbinary(512) NOT NULL PRIMARY KEY
-      - owner varbinary(10752) NOT NULL DEFAULT ''
+      - owner varbinary(8192) NOT NULL DEFAULT ''
       - fence bigint NOT NULL DEFAULT 0
       - counter bigint NOT NULL
       - expires_at datetime(6) NOT NULL
