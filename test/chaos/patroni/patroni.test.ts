@@ -82,7 +82,7 @@ await describeWithAllServers(PATRONI_SERVERS, "Patroni", () => {
   describe("planned maintenance", () => {
     // It runs alone. The hosts of other tests would share its event loop, and their work would count as its
     // pause.
-    test("with losslessFailover, a switchover loses no lease, skips no run, and adds little to the outage", async ({
+    test("with losslessFailover, a switchover loses no lease, and adds little to the outage", async ({
       play,
     }) => {
       const { violations, lost, quarantines, outageMs, pausesMs } = await play(

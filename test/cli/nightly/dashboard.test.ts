@@ -127,7 +127,10 @@ await describeWithServer("chromium", "the dashboard", () => {
     await shows(rebound.page, "this Host value is not allowed");
   });
 
-  test("shows a dead server, a lost quorum, and that its data is stale", async ({ cli, redises }) => {
+  test("shows a dead server, a lost quorum, and that its data is incomplete or stale", async ({
+    cli,
+    redises,
+  }) => {
     const servers = await redises(3);
     const { host, dashboard } = await deploy(cli, servers);
     await host.acquire("payouts", KEPT);
@@ -139,9 +142,10 @@ await describeWithServer("chromium", "the dashboard", () => {
     expect(await page.locator("#backends tr").first().innerText()).toMatch(/redis-c\s+unreachable/);
 
     await servers[1]?.freeze();
-    await shows(page, /Stale data.*no quorum.*redis-b.*redis-c/);
+    await shows(page, /no quorum.*redis-b.*redis-c/i);
     await page.locator("#to-backends").getByText("no quorum").waitFor();
-    expect(await page.locator("#to-locks").innerText()).toContain("unknown");
+    await shows(page, /held locks may be missing.*redis-b.*redis-c/);
+    expect(await page.locator("#to-locks").innerText()).toMatch(/at least|unknown/);
 
     dashboard.signal("SIGTERM");
     expect(await dashboard.exited).toBe(0);
