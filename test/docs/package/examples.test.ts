@@ -70,7 +70,9 @@ describe("examples", () => {
       "knex",
       "@types/express",
       "fastify",
+      "croner",
       "@nestjs/common",
+      "@nestjs/schedule",
       "@opentelemetry/api",
     ]);
   });
