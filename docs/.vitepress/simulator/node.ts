@@ -40,7 +40,7 @@ export class AsyncResource {
 }
 
 /** No test fakes the clock of a simulated process. */
-export const calendarOf = <T>(system: T): T => system;
+export const fakeableTimersOf = <T>(system: T): T => system;
 export const onCalendar = (_system: unknown, atMs: number): number => atMs;
 
 /**

@@ -35,7 +35,7 @@ function role({ leader, header }: EtcdStatus): Finding {
   return good("role", leader === header.member_id ? "leader of its cluster" : "its cluster has a leader");
 }
 
-/** By default, etcd keeps every version of every key, so even a few jobs fill it in the end. */
+/** By default, etcd keeps every version of every key, so even a few locks fill it in the end. */
 function size({ dbSize }: EtcdStatus, quotaBytes: number | undefined): readonly Finding[] {
   const [bytes, limitBytes] = [Number(dbSize), quotaBytes ?? DEFAULT_QUOTA_BYTES];
   if (bytes < NEARLY_FULL * limitBytes) return [];
