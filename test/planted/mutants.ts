@@ -73,7 +73,7 @@ const NO_CLAMP: readonly Edit[] = [
 const REMEMBERED_VERSION_ALWAYS_FITS: Edit = {
   file: SESSION,
   find: "this.#batched.write(lockWrite(key, next, seen), condition)",
-  put: 'this.#batched.write(lockWrite(key, next, await this.#read(key, READ_ONLY)), condition)',
+  put: "this.#batched.write(lockWrite(key, next, await this.#read(key, READ_ONLY)), condition)",
 };
 
 /** Most have one edit. */

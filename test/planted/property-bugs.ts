@@ -96,10 +96,10 @@ export const PROPERTY_BUGS: Readonly<Record<string, PropertyBug>> = {
     violates: "tokens increase",
     foundBy: ["slow/each-request", "raiseToken"],
   },
-  "the HTTP guard ignores the mark if keyOf names no key": {
-    file: "src/guard/http",
-    find: "if (expected !== undefined && expected !== read.key) {",
-    put: "if (expected === undefined) return passIfConfirmed(request, read, read.token); if (expected !== read.key) {",
+  "the guard never raises a mark": {
+    file: "src/guard/memory",
+    find: "marks.set(key, token);",
+    put: "marks.set(key, highest ?? token);",
     violates: "no stale write is accepted",
     foundBy: ["locks"],
   },
@@ -124,10 +124,10 @@ export const PROPERTY_BUGS: Readonly<Record<string, PropertyBug>> = {
     violates: "a holder is told of its loss",
     foundBy: ["locks"],
   },
-  "the heartbeat's timer outlives close": {
-    file: "src/core/locker/query/heartbeat",
-    find: "this.#core.system.cancelTimer(this.#timer);",
-    put: "void 0;",
+  "releases are retried after close": {
+    file: "src/core/locker/endpoint/retry-queue",
+    find: "this.#closed = true;",
+    put: "",
     violates: "nothing unexpected happens",
     foundBy: ["locks"],
   },

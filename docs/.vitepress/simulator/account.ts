@@ -24,10 +24,13 @@ export function createAccount({ checksTokens }: { readonly checksTokens: boolean
   const guard = memoryGuard();
   let balance = FIRST_BALANCE;
   let deposited = 0;
+  let highest: number | undefined;
 
   function isCurrent(token: number): boolean {
+    if (!checksTokens) return true;
     try {
-      if (checksTokens) guard.check({ key: KEY, token });
+      guard.check({ key: KEY, token });
+      highest = token;
       return true;
     } catch (error) {
       if (error instanceof StaleTokenError) return false;
@@ -43,7 +46,7 @@ export function createAccount({ checksTokens }: { readonly checksTokens: boolean
       return deposited;
     },
     get highest() {
-      return guard.marks.highest(KEY);
+      return highest;
     },
     read: (token) => (isCurrent(token) ? balance : undefined),
     write(next, token): boolean {
