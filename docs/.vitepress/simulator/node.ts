@@ -41,7 +41,6 @@ export class AsyncResource {
 
 /** No test fakes the clock of a simulated process. */
 export const fakeableTimersOf = <T>(system: T): T => system;
-export const onCalendar = (_system: unknown, atMs: number): number => atMs;
 
 /**
  * Stands in for `node:process`. The simulator's stores have no batches, so nothing waits for the end of a
