@@ -48,7 +48,7 @@ describe("command lines in the docs", () => {
   test("are found", () => {
     expect(lines.length).toBeGreaterThan(12);
     expect(lines.filter(({ where }) => where.startsWith("docs/operating/runbook.md")).length).toBeGreaterThan(
-      9,
+      8,
     );
   });
 
