@@ -31,6 +31,7 @@ await describeWithServer("redis-7", "quorum-lock run --min-hold", (server) => {
     );
     first.signal("SIGKILL");
     await first.exited;
+    expect(first.stderr()).toContain("its 10m minimum hold has passed");
 
     expect(await leftMs("killed")).toBeGreaterThan(480_000);
     expect(await endOf(cli(runArgs(servers, options, ["echo", "ran"])))).toBe("0");

@@ -13,6 +13,12 @@ export const CORE_BUGS: Readonly<Record<string, Edit & { readonly needs: readonl
     inStrings: 1,
     needs: ["test/stores/core/conformance/redis", "another owner"],
   },
+  "shortening without owner check": {
+    file: "src/core/protocol/lock-record",
+    find: "lock === undefined || lock.owner !== owner",
+    put: "lock === undefined",
+    needs: ["test/unit/core/recipes/min-hold", "doesn't shorten its successor's"],
+  },
   "a counter that is ahead of the clock isn't kept for longer": {
     file: "src/core/protocol/token",
     find: "Math.max(0, Number(counter) / 1000 - wallMs)",

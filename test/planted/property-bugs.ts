@@ -89,6 +89,13 @@ export const PROPERTY_BUGS: Readonly<Record<string, PropertyBug>> = {
     violates: "a lease never outlasts its locks",
     foundBy: ["leases"],
   },
+  "a release ignores the minimum hold": {
+    file: "src/core/locker/vote/attempt-locks",
+    find: "restMs > 0",
+    put: "false",
+    violates: "a minimum hold is kept",
+    foundBy: ["locks"],
+  },
   "raiseToken raises another key's counter": {
     file: "src/core/admin/repair",
     find: "session.raiseCounter(key, BigInt(token)",

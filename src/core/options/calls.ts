@@ -66,7 +66,7 @@ export interface WithLockOptions extends CallbackOptions {
    */
   readonly reentrant?: boolean | undefined;
   /**
-   * Keeps the key locked for at least this many milliseconds from the start of the callback, up to one day,
+   * Keeps the key locked for at least this many milliseconds from its grant, up to one day,
    * like ShedLock's `lockAtLeastFor`. That holds even if the callback throws or releases its lease, or if the
    * process exits. The call doesn't wait for that time to pass. It can't be combined with `reentrant`.
    * Default 0.

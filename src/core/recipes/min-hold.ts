@@ -30,11 +30,20 @@ export async function acquireWithMinHold(
     lease.adoptTtl(options.ttlMs);
   }
 
-  async function release(lease: HeldLease): Promise<unknown> {
-    // Nobody heals the lock after this, and a quarantine only makes up for a lost lock for so long.
+  /**
+   * Suppose the lock is only on A and B when its process ends, and B then restarts. Nobody heals the lock, so
+   * B and C would grant the key as soon as B's quarantine is over.
+   */
+  async function copyToAll(lease: HeldLease): Promise<void> {
     const outlastsQuarantine = endsAt > after(core.system.now(), core.clockBounds.maxValidityMs);
     if (outlastsQuarantine) await confirmEverywhere(lease, () => lease.extendOnce(options.ttlMs));
+  }
+
+  async function release(lease: HeldLease): Promise<unknown> {
+    await copyToAll(lease);
     return lease.releaseInBatch();
   }
+
+  await Promise.all(leases.map(copyToAll));
   return { leases, release: () => Promise.all(leases.map(release)) };
 }

@@ -6,7 +6,7 @@
 import { ownerHash } from "../../../src/core/locker/report/events.js";
 import type { BackendSession, Deployment } from "../../../src/core/store/backend.js";
 import { holdText, isCalm, type Hold } from "../history.js";
-import { majority } from "../scenario.js";
+import { FASTEST_CLOCK, majority, minHoldMsOf } from "../scenario.js";
 import { CONNECTION_MS, timeText, type World } from "./world.js";
 
 /** How long a host may take to release its locks once nothing is in its way. */
@@ -59,6 +59,8 @@ export class Audit {
     if (hold?.releasedAtMs === undefined) return;
 
     const { key, releasedAtMs } = hold;
+    if (releasedAtMs < hold.fromMs + minHoldMsOf(hold.call.step) * FASTEST_CLOCK) return;
+
     const down = history.faults
       .filter(({ fault }) => fault === "crash" || fault === "data loss" || fault === "freeze")
       .filter(({ fromMs, untilMs }) => fromMs <= releasedAtMs && nowMs < untilMs)

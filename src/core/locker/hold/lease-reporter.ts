@@ -114,7 +114,8 @@ export class LeaseReporter {
   }
 
   /** The holder has called `release`, but its work had outlasted the lock. */
-  onReleasedAfterLoss(reason: LossReason): void {
+  onReleasedAfterLoss(reason: LossReason, { blockedMs }: LossCause = {}): void {
+    if (blockedMs !== undefined) this.#warnOfBlock(blockedMs);
     this.#warn((warnings) => warnings.onReleasedAfterLoss(this.#lease.key, reason));
   }
 

@@ -28,7 +28,8 @@ export interface Supervised {
   readonly command: GatedCommand;
   readonly watchdog: Watchdog;
   readonly times: EndingTimes;
-  readonly ttlMs: number;
+  /** Says how long an unreleased key stays locked. */
+  readonly untilExpiry: string;
   /** How long the command may run; undefined for no limit. */
   readonly timeoutMs: number | undefined;
 }
@@ -161,7 +162,7 @@ export class Supervisor implements WatchdogEvents {
 
   /** Sends the current deadlines to the watchdog. */
   #updateWatchdog(): void {
-    const { watchdog, lease, times, ttlMs } = this.#parts;
+    const { watchdog, lease, times, untilExpiry } = this.#parts;
     watchdog.order({
       ...this.#deadline,
       ...(this.#termination === undefined ? {} : { killAt: this.#termination.killAt }),
@@ -170,7 +171,7 @@ export class Supervisor implements WatchdogEvents {
       terminated: this.#termination !== undefined,
       exitMessage:
         `quorum-lock itself was killed, so its watchdog terminated the command. The lock was not released: key ` +
-        `${keysText(lease.keys)} stays locked until its ${formatMs(ttlMs)} TTL expires`,
+        `${keysText(lease.keys)} ${untilExpiry}`,
     });
   }
 

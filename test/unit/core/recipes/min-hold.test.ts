@@ -89,6 +89,13 @@ test("a long hold also reaches a server that was away at the start, and so survi
   expect([await isHeldAt(1_000), await isHeldAt(599_000)]).toEqual([true, true]);
 });
 
+test("a long hold is on every server before the callback starts", async () => {
+  const { stage, locker, links } = await setUp();
+  links[2]?.setDelay({ toMs: [50, 50], backMs: [50, 50] });
+  const owners = await stage.wait(locker.withLock("k", { minHoldMs: 600_000 }, () => stage.owners("k")));
+  expect(owners).not.toContain(undefined);
+});
+
 test("a release that is repeated after a fault still keeps the hold", async () => {
   const { stage, locker, links, isHeldAt } = await setUp();
   await stage.wait(locker.withLock("k", { minHoldMs: 8_000 }, () => links.forEach((link) => link.kill())));

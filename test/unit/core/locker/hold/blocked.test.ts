@@ -29,12 +29,12 @@ test.each([
   [3_600_000, 45_000, "both ttlMs and maxValidityMs"],
 ])("with a TTL of %i ms, a block of %i ms is reported, and raising %s helps", async (ttlMs, ms, limits) => {
   const { error, warnings } = await block({ ttlMs }, [ms]);
-  expect(error).toMatchObject({ code: "LEASE_LOST", returned: true });
+  expect(error).toMatchObject({ code: "LEASE_LOST", returned: true, outage: undefined });
   expect(error?.blockedMs).toBeGreaterThanOrEqual(ms - 250);
   expect(error?.blockedMs).toBeLessThanOrEqual(ms + 1);
 
   const advice = new RegExp(
-    `event loop was blocked .* for at least \\d.*${MOVE}, or set ${limits} to at least (\\d+)$`,
+    `event loop was blocked .* for at least \\d.*${MOVE}, or set ${limits} to at least (\\d+)`,
   );
   expect(error?.message).toMatch(advice);
   expect(warnings).toMatchObject([
@@ -60,6 +60,27 @@ test("an outage isn't blamed on blocks that came before the last renewal", async
     await stage.time.sleep(20_000);
   });
   expect(await stage.error(running)).toMatchObject({ blockedMs: undefined, outage: expect.any(String) });
+});
+
+test("a block doesn't hide an outage", async () => {
+  const { stage, locker, process, links } = await startedStage(DEFAULTS);
+  const running = locker.withLock("k", async () => {
+    for (const link of links) link.kill();
+    process.stall(6_000);
+    await stage.time.sleep(20_000);
+  });
+  expect((await stage.error(running)).message).toMatch(
+    /no quorum to extend it: .* also, the event loop was blocked/,
+  );
+});
+
+test("the late release of a lease that isn't renewed reports the block", async () => {
+  const { stage, locker, process, events } = await startedStage(DEFAULTS);
+  const lease = await stage.wait(locker.acquire("k", { keepAlive: false }));
+  process.stall(12_000);
+  await stage.time.advance(12_001);
+  await stage.wait(lease.release());
+  expect(events("warning").map(({ code }) => code)).toEqual(["EVENT_LOOP_BLOCKED", "LOST_BEFORE_RELEASE"]);
 });
 
 test("a block is still the cause if the renewal that follows it comes too late", async () => {
