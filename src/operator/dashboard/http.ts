@@ -1,4 +1,4 @@
-/** Requests and responses, in the forms in which `node:http`, Express, Fastify and NestJS pass them. */
+/** Requests and responses, in the forms in which `node:http`, Express and Fastify pass them. */
 import type { IncomingMessage, ServerResponse } from "node:http";
 
 /** A request of `node:http` or Express, or one of Fastify, which wraps it. */

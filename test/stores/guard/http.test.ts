@@ -13,7 +13,7 @@ import { memoryGuard } from "../../../src/guard/memory.js";
 import { ODD_KEYS } from "./holders.js";
 
 type Send = (headers: Record<string, string> | [string, string][]) => Promise<Response>;
-/** Each server responds with the result of `write`, or with the problem that `toProblem` makes of its error. */
+/** Each server responds with the result of `write`, or with the problem for its error. */
 type Serve = (write: (headers: RequestHeaders) => CheckedLease) => Promise<Send>;
 
 const SERVERS: Readonly<Record<string, Serve>> = {

@@ -35,7 +35,6 @@ setTimeout(() => writer.exec("COMMIT"), 100);
 const raised = await busy;
 process.stdout.write(
   JSON.stringify({
-    driver: backend.asData?.().client.driver,
     held,
     released,
     increasing: second.token > first.token,

@@ -11,7 +11,6 @@ test("a locker works with node:sqlite", async ({ path }) => {
   const script = fileURLToPath(new URL("node-sqlite-process.mjs", import.meta.url));
   const { stdout } = await promisify(execFile)(node, [script, path], { timeout: 20_000 });
   expect(JSON.parse(stdout)).toEqual({
-    driver: "node:sqlite",
     held: "LOCK_HELD",
     released: "released",
     increasing: true,

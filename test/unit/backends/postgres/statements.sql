@@ -237,8 +237,8 @@ WHERE version IS NOT DISTINCT FROM (SELECT concat_ws(' ', l.xmin, encode(sha256(
 ON CONFLICT (key) DO UPDATE SET owner = EXCLUDED.owner, fence = EXCLUDED.fence, counter = EXCLUDED.counter,
   expires_at = EXCLUDED.expires_at, retain_until = EXCLUDED.retain_until, wait_queue = NULL
 WHERE (l.key, concat_ws(' ', l.xmin, encode(sha256(record_send(l)), 'base64'))) IN (SELECT asked_key, version FROM asked)
-RETURNING encode(key, 'hex'), concat_ws(' ', l.xmin, encode(sha256(record_send(l)), 'base64')))
-SELECT * FROM written UNION ALL SELECT NULL, NULL WHERE CASE WHEN NOT EXISTS (SELECT FROM written) THEN set_config('synchronous_commit', 'off', true) END = '';
+RETURNING encode(key, 'hex'))
+SELECT * FROM written UNION ALL SELECT NULL WHERE CASE WHEN NOT EXISTS (SELECT FROM written) THEN set_config('synchronous_commit', 'off', true) END = '';
 
 -- scan
 SELECT encode(key, 'hex'), (place > $4::int)::int::text

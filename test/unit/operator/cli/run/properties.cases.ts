@@ -20,8 +20,8 @@ const PROPERTIES: Readonly<Record<string, (history: History, scenario: Scenario)
   "the exit code tells the truth": (history, given) =>
     history.exitCode === undefined || truthfulCodes(history, given).includes(history.exitCode),
 
-  "the command starts only once, unless it leads or may be retried": ({ attempts }, { mode }) =>
-    mode.includes("--leader") || attempts.length <= (mode.includes("--retries 2") ? 3 : 1),
+  "the command starts only once, unless it leads": ({ attempts }, { mode }) =>
+    mode.includes("--leader") || attempts.length <= 1,
 
   "the command is gone soon after its --timeout": ({ attempts, faults }, { timeoutMs = Infinity, ttlMs }) => {
     const maxGraceMs = Math.min(ttlMs, MAX_VALIDITY_MS) / 4;
@@ -71,8 +71,6 @@ function truthfulCodes(
   const isForwarded = (signal: NodeJS.Signals): boolean =>
     userSignals.some((each) => each === signal || (each === "SIGINT" && signal === "SIGKILL"));
   const wasLeftAlone = last?.signals.every(isForwarded) === true;
-  // A job that exits with 0 after a signal may have stopped halfway.
-  const isDoubtful = mode.includes("--once-per") && last?.ended?.code === 0 && last.signals.length > 0;
   const ranMs = last === undefined ? 0 : (last.ended?.atMs ?? Infinity) - last.startedMs;
   const mayHaveWaited = last === undefined || mode.includes("--leader");
 
@@ -84,13 +82,15 @@ function truthfulCodes(
   const killedWatchdogs = faults.filter(({ kind }) => kind === "killed watchdog").length;
 
   return [
-    wasLeftAlone && !isDoubtful && last.ended?.code,
+    wasLeftAlone && last.ended?.code,
     ...userSignals.map(signalExitCode),
     // A second Ctrl-C kills a command that is still waiting at its gate.
     last === undefined && isForwarded("SIGKILL") && signalExitCode("SIGKILL"),
     mayLoseLock && !mode.includes("--leader") && EXIT.lost.code,
     mayHaveWaited && mayLoseLock && EXIT.unavailable.code,
-    mayHaveWaited && (rival !== undefined || mayLoseLock) && EXIT.held.code,
+    mayHaveWaited &&
+      (rival !== undefined || mayLoseLock) &&
+      (mode.includes("--min-hold") ? EXIT.ok : EXIT.held).code,
     ranMs > (timeoutMs ?? Infinity) - REACTION_MS && EXIT.timedOut.code,
     killedWatchdogs > 3 && EXIT.internal.code,
   ].filter((code) => typeof code === "number");

@@ -66,8 +66,8 @@ const MODES = [
   "--key c --key a --key b",
   "--key a --permits 2",
   "--key a --leader",
-  "--key a --once-per 1h",
-  "--key a --once-per 1h --retries 2 --retry-delay 1s",
+  "--key a --min-hold 1h",
+  "--key a --key b --min-hold 2s",
 ] as const;
 
 export const scenario = fc.record({

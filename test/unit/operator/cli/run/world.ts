@@ -63,7 +63,6 @@ const MAX_SCENARIO_MS = 1_200_000;
 
 /** What no generated scenario has. */
 export interface Oddities {
-  readonly clockAheadMs?: number;
   /** The command itself belongs to another user, as under sudo. */
   readonly isForeign?: boolean;
 }
@@ -93,7 +92,6 @@ class World {
   #exitCode: number | undefined;
 
   constructor(scenario: Scenario & Oddities) {
-    this.#holder.system.jumpWall(scenario.clockAheadMs ?? 0);
     this.#scenario = scenario;
   }
 

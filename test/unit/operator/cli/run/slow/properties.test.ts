@@ -1,6 +1,5 @@
 import { expect, test } from "vitest";
 import { EXIT } from "../../../../../../src/operator/cli/exit-codes.js";
-import { createVirtualTime } from "../../../../../../src/testing/virtual-time.js";
 import { itKeepsItsPromises } from "../properties.cases.js";
 import type { Fault, Scenario } from "../scenario.js";
 import { play, type Oddities } from "../world.js";
@@ -10,8 +9,6 @@ itKeepsItsPromises(100);
 const stubborn = (runsMs: number) => ({ runsMs, onSignal: "ignores", exitCode: 0 }) as const;
 const at = (afterMs: number) => ({ afterMs, isFromLaunch: false, times: 1 }) as const;
 const ctrlC = (afterMs: number): Fault => ({ ...at(afterMs), kind: "signal", signal: "SIGINT" });
-const START_SECONDS = Math.floor(createVirtualTime({ seed: 1 }).process().wallMs() / 1_000);
-const ONCE = "--key a --once-per 1h --wait 1s";
 const PLAIN: Scenario = {
   mode: "--key a",
   ttlMs: 6_000,
@@ -69,31 +66,6 @@ test.each<readonly [string, Partial<Scenario> & Oddities, exitCode: number | und
     { child: { runsMs: 10_000, onSignal: "dies", is: "in the group" }, faults: [ctrlC(500)] },
     0,
     /its child .* dies of SIGINT/,
-  ],
-  [
-    "doesn't report success if the lock is lost before the run is recorded",
-    {
-      mode: ONCE,
-      command: stubborn(500),
-      faults: [
-        { ...at(400), kind: "stopped watchdog", forMs: 1_000 },
-        { ...at(700), kind: "suspended host", forMs: 7_000 },
-      ],
-    },
-    EXIT.lost.code,
-    /the command exits with 0[^]*was interrupted/,
-  ],
-  [
-    "doesn't start a job whose lock is held",
-    { mode: ONCE, rival: { key: "a", forMs: 5_000 } },
-    EXIT.held.code,
-    /did not start, and is safe to retry/,
-  ],
-  [
-    "doesn't start a job early on a host whose clock is ahead",
-    { mode: `--key a --wait 1s --scheduled-at ${START_SECONDS + 7_200}`, clockAheadMs: 7_200_000 },
-    EXIT.unavailable.code,
-    /this host's clock is ahead/,
   ],
 ])("quorum-lock run %s", async (_, given, code, log) => {
   const { exitCode, lines } = await play({ ...PLAIN, ...given });
