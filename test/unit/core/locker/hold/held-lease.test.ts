@@ -300,7 +300,8 @@ describe("a lock that is left to expire", () => {
       expect([events("lost"), events("warning")]).toEqual([[], []]);
 
       await stage.wait(lease.release());
-      expect(events("warning")).toMatchObject([{ code: "LOST_BEFORE_RELEASE" }]);
+      const ofStall = stallMs === 0 ? [] : ["EVENT_LOOP_BLOCKED"];
+      expect(events("warning").map(({ code }) => code)).toEqual([...ofStall, "LOST_BEFORE_RELEASE"]);
     }
   });
 
