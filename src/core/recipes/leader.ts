@@ -1,5 +1,5 @@
 /** Leader election: one of many processes runs a function, and another takes over when it stops or fails. */
-import { AbortedError, formatValue, isCleanStop } from "../errors/errors.js";
+import { AbortedError, describeError, formatValue, isCleanStop } from "../errors/errors.js";
 import { optionNames, rejectUnknownOptions } from "../errors/validate.js";
 import type { HeldLease } from "../locker/hold/held-lease.js";
 import { CallbackScope } from "../locker/hold/callback-scope.js";
@@ -10,7 +10,6 @@ import { either, sleep } from "../locker/time/interruption.js";
 import { checkKey } from "../options/keys.js";
 import { resolveAcquire, type AcquireOptions, type ResolvedAcquire } from "../options/calls.js";
 import { LIMITS } from "../options/limits.js";
-import { sentenceWithoutPasswords } from "../errors/secrets.js";
 import { retryDelayMs, type RetryBounds } from "../protocol/backoff.js";
 import { elapsedMs } from "../protocol/time.js";
 import type { RecipeContext } from "./recipe.js";
@@ -138,7 +137,7 @@ async function serve(
 
   // Suppose the function needs an API that is briefly down. If an error ended the campaign, each replica in
   // turn would be elected, fail and leave, and nobody would lead once the API was back.
-  const why = sentenceWithoutPasswords(String(outcome.reason));
+  const why = describeError(outcome.reason);
   const what = isLost
     ? "failed after losing leadership"
     : "failed, so this process has stepped down and will campaign again";
