@@ -304,7 +304,7 @@ describe("a leader", () => {
     await stage.wait(client.locker.admin.forceRelease("a"));
     await stage.time.advance(1_000);
     expect(client.events("warning").map(({ message }) => message)).toEqual([
-      'the leader function of "a" failed after losing leadership: RangeError: cannot clean up redis://***@host',
+      'the leader function of "a" failed after losing leadership: cannot clean up redis://***@host',
     ]);
     void client.locker.close();
     expect(await stage.error(led)).toMatchObject({ code: "CLOSED" });
