@@ -27,7 +27,8 @@ const LOCKER_LAYERS = [
   ["time/"],
   ["report/"],
   ["endpoint/"],
-  ["membership/"],
+  ["parts"],
+  ["servers/"],
   ["(create-)?core"],
   ["query/", "vote/"],
   ["wait/", "hold/"],
@@ -44,7 +45,7 @@ const RULES = [
   ...[ASYNC_CONTEXT, REAL_TIME].map((of) => ({ of })),
   { of: "core/errors/", types: ["core/protocol/"] },
   { of: "core/store/", may: ["core/(errors|protocol)/", REAL_TIME] },
-  { of: "core/options/", may: BASICS, types: [BACKEND] },
+  { of: "core/options/", may: [...BASICS, "core/store/address"], types: [BACKEND] },
   ...LOCKER_LAYERS.flatMap((row, level) =>
     row.map((of) => ({
       of,
@@ -75,7 +76,7 @@ const RULES = [
     may: [
       "backends/(shared|connection)/",
       "core/(errors|store)/",
-      "core/protocol/(time|token|lock-record|metadata|key-queue|membership|owner)",
+      "core/protocol/(time|token|lock-record|metadata|key-queue|stamp|owner)",
       "core/runtime/(real-time|process-refs)",
     ],
     types: ["core/protocol/", DRIVERS],

@@ -1,9 +1,8 @@
 /**
  * Rejects a list in which a namespace was probably meant for all backends, but applies to only some.
  *
- * In `a,b,c?prefix=shop`, the prefix belongs to the last URL. That client recognizes only C, and is refused.
- * But once C restarts empty, the client finds three empty places, and can bootstrap a second deployment
- * beside the real one.
+ * In `a,b,c?prefix=shop`, the prefix belongs to the last URL. That client is refused as long as C has its
+ * stamp. But once C restarts empty, the client finds three blank places, and can stamp them for its own list.
  */
 import { InvalidConfigError } from "../core/errors/errors.js";
 import { kindOf } from "./kinds.js";

@@ -8,6 +8,7 @@ import { Redis, type RedisOptions as IoredisOptions } from "ioredis";
 import { afterAll, beforeAll, expect, test as plainTest } from "vitest";
 import { redis, type RedisBackendOptions } from "../../src/backends/redis.js";
 import type { AcquireReply, Backend, BackendSession, Deployment } from "../../src/core/store/backend.js";
+import { listOf, stampOf } from "../../src/core/protocol/stamp.js";
 import { quarantineMs } from "../../src/core/protocol/validity.js";
 import { BackendError, type BackendErrorCode } from "../../src/core/errors/errors.js";
 import { createLocker } from "../../src/core/api/create-locker.js";
@@ -119,10 +120,10 @@ export const test = plainTest.extend<Kit>({
       return session;
     });
   },
-  inService: async ({ client, session }, use) => {
+  inService: async ({ client, session, deployment: usual }, use) => {
     await use(async (server, { client: options = {}, deployment = {}, ...backend } = {}) => {
       const opened = session(redis(client(server, options), backend), deployment);
-      await putInService(opened);
+      await putInService(opened, { ...usual, ...deployment });
       return opened;
     });
   },
@@ -160,12 +161,11 @@ export function deploymentOf(figures: {
   readonly clockSkewMs: number;
 }): Deployment {
   return {
-    backends: 3,
-    quorum: 2,
+    list: { id: "test", servers: ["a", "b", "c"], durable: 0, quorum: 2 },
     ...figures,
     quarantineMs: quarantineMs({ ...figures, driftPpm: 5_000, lateByMs: 2 }),
     tokenRetentionMs: 3_600_000,
-    restartGuard: "auto",
+    restartGuard: "on",
   };
 }
 
@@ -200,9 +200,14 @@ export async function grant(
   return reply.fence;
 }
 
-export async function putInService(session: BackendSession): Promise<void> {
-  const status = await session.status();
-  if (status.kind === "quarantined") await session.endQuarantine(status.identity.incarnation);
+/** Stamps the backend without a quarantine. `deployment` must have the session's list and `maxValidityMs`. */
+export async function putInService(
+  session: BackendSession,
+  deployment: Deployment = DEPLOYMENT,
+): Promise<void> {
+  const { kind, identity } = await session.status();
+  const { incarnation, stamp = stampOf(listOf(deployment)) } = identity;
+  if (kind !== "in-service") await session.writeStamp({ incarnation, stamp, skipsQuarantine: true });
   expect((await session.status()).kind).toBe("in-service");
 }
 

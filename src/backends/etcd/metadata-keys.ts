@@ -54,32 +54,19 @@ export class MetadataKeys {
     const { lease } = quarantine;
     const quarantinedUntil = lease === ABSENT ? Number.MAX_SAFE_INTEGER : await this.#leases.endOf(lease);
     const value = formatMetadata({ ...parsed, quarantinedUntil });
-    return { ...basis, metadata: { value, version: { ...version, quarantinedUntil } }, serverId };
+    return { ...basis, metadata: { value, version }, serverId };
   }
 
   async swap(text: string, seen: Revisions | undefined, origin: string): Promise<Swapped> {
     const [metadataKey, quarantineKey] = this.keys;
     const metadata = parseMetadata(text);
-    const before = seen?.text === undefined ? undefined : parseMetadata(seen.text);
     const quarantinedUntil = metadata?.quarantinedUntil ?? 0;
     const quarantineMs = quarantinedUntil - NOW.atMostMs;
 
-    // A quarantine keeps its lease unless it has to last longer. A new lease is rounded to whole seconds, and
-    // might be shorter.
-    const isOngoing =
-      quarantineMs > 0 &&
-      quarantinedUntil <= (seen?.quarantinedUntil ?? 0) &&
-      before?.incarnation === metadata?.incarnation;
-    const lease = quarantineMs > 0 && !isOngoing ? await this.#leases.grant(quarantineMs) : undefined;
+    const lease = quarantineMs > 0 ? await this.#leases.grant(quarantineMs) : undefined;
 
     // Times mean nothing without a clock.
-    const timeless = metadata && {
-      ...metadata,
-      quarantinedUntil: 0,
-      // The length belongs to the lease. A longer one from another client would make the quarantine look
-      // older than it is.
-      quarantineMs: isOngoing ? before?.quarantineMs : metadata.quarantineMs,
-    };
+    const timeless = metadata && { ...metadata, quarantinedUntil: 0 };
     const success = [
       put(metadataKey, timeless === undefined ? text : formatMetadata(timeless)),
       ...(lease === undefined ? [] : [put(quarantineKey, metadata?.incarnation ?? "", lease)]),
@@ -91,7 +78,7 @@ export class MetadataKeys {
       const { header } = await kv.txn({ compare: [], success: [] });
       return header.cluster_id === origin && (await kv.txn({ compare: this.same(seen), success })).succeeded;
     });
-    if (!isOngoing) this.#leases.drop(succeeded ? seen?.lease : lease);
+    this.#leases.drop(succeeded ? seen?.lease : lease);
     return succeeded ? "written" : "conflict";
   }
 

@@ -2,7 +2,6 @@
  * Several conditional updates as one ordered command, which waits for the journal or the majority only once.
  */
 import { BackendError, messageOf } from "../../core/errors/errors.js";
-import { headOf } from "../../core/protocol/metadata.js";
 import { fieldOf } from "../shared/field-of.js";
 import { METADATA, type BulkResult, type Collection } from "./client.js";
 import { isDuplicate } from "./faults.js";
@@ -45,9 +44,8 @@ export async function updateAll(
     ...preparations,
     ...updates.map(({ filter, fields }) => ({ updateOne: { filter, update: { $set: fields } } })),
   ];
-  // The server may stall between two statements, while another deployment reclaims it and finds no lock. By
-  // now the request can only fail, not conflict, so this check lets a change of the membership pass.
-  if (metadata !== undefined) operations.push(checkMetadata({ text: withHead(headOf(metadata.value)) }));
+  // The server may stall between two statements, while it is quarantined or retired.
+  if (metadata !== undefined) operations.push(checkMetadata({ v: metadata.version }));
 
   let result: BulkResult;
   try {
@@ -85,11 +83,6 @@ function unwrapped(error: unknown): unknown {
 /** If nothing matches, the server would have to insert a document with two different ids, and refuses. */
 function checkMetadata(filter: object): object {
   return upsert({ _id: METADATA, ...filter }, { _id: { ql: "never" } });
-}
-
-/** Matches the texts that start with these words. "!" comes right after the space. */
-function withHead(head: string): object {
-  return { $gte: head, $lt: `${head}!` };
 }
 
 function upsert(filter: object, fields: object): object {

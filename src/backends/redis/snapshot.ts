@@ -1,6 +1,6 @@
 /**
- * Makes a server persist its data after a reconfiguration. Otherwise a restart could load an older snapshot,
- * and bring back a membership that is no longer in effect.
+ * Makes a server persist its data after `change-servers`. Otherwise a restart could load an older snapshot,
+ * and bring back the stamp of the old list.
  *
  * We use BGSAVE, because SAVE blocks the server. We also only do so if the server has or takes snapshots
  * anyway. On any other server we would create a file that is never updated, and that every restart would
@@ -36,7 +36,7 @@ export class Snapshot {
     }
 
     if (!(await this.#needsSnapshot(field))) return true;
-    // A snapshot that is already being written may have the previous membership.
+    // A snapshot that is already being written may have the previous stamp.
     if (!isSaving && (await this.#start())) this.#startedOn = runId;
     return false;
   }
@@ -52,7 +52,7 @@ export class Snapshot {
     }
     if (savePoints !== undefined) return savePoints !== "";
 
-    // Managed services forbid CONFIG. If there is no snapshot yet, any later one has the new membership.
+    // Managed services forbid CONFIG. If there is no snapshot yet, any later one has the new stamp.
     if (hasSnapshot !== undefined) return hasSnapshot;
     // A provider that also forbids BGSAVE decides by itself when to save, so an operator could do nothing.
     if (!(await this.#mayStart())) return false;

@@ -10,7 +10,7 @@ export type { Admin } from "./admin.js";
 export type { BootstrapOptions, BootstrapReport } from "./bootstrap.js";
 export type { BackendView, KeyReport } from "./inspect.js";
 export type { HolderReport, LockReport } from "./inspect-lock.js";
-export type { LongLock, LongLocks } from "./long-locks.js";
+export type { LongLock } from "./long-locks.js";
 export type { KeyListing, ListCoverage, ListedBackend } from "./list.js";
 export type {
   ForcedRelease,
@@ -19,12 +19,6 @@ export type {
   RaisedCounter,
   RaiseTokenReport,
 } from "./repair.js";
-export type {
-  ChangeProgress,
-  ChangeServersOptions,
-  ServerChangePlan,
-  ServerChangeSteps,
-  ServerList,
-} from "./server-change-plan.js";
+export type { ChangeProgress, ChangeServersOptions, ServerChange, ServerList } from "./change-servers.js";
 export type { ListOptions } from "../options/calls.js";
 export type { KeyState, LockRole } from "../protocol/key-status.js";

@@ -4,7 +4,8 @@ import type { Waiting } from "../store/backend.js";
 import { keyStatus, type KeyState, type LockRole } from "../protocol/key-status.js";
 import { isWriter, labelOf } from "../protocol/owner.js";
 import type { BackendError } from "../errors/errors.js";
-import { asCounted, readKeys, sightingsOf, type Reading } from "../locker/query/read-keys.js";
+import { asCounted } from "../locker/query/query.js";
+import { readKeys, sightingsOf, type Reading } from "../locker/query/read-keys.js";
 import { ownerHash, shownOwner } from "../locker/report/events.js";
 import { grantedAt } from "../locker/query/holders.js";
 import type { Endpoint } from "../locker/endpoint/endpoint.js";
@@ -30,8 +31,8 @@ export type BackendView =
       readonly isWriter?: true;
       /** The remaining quarantine in milliseconds, or undefined if the backend is voting. */
       readonly quarantinedMs: number | undefined;
-      /** The backend has no metadata record: it is new, or has lost all of its data. */
-      readonly unused?: true;
+      /** The backend has no stamp: it is new, or has lost all of its data. */
+      readonly blank?: true;
     }
   | {
       readonly backend: string;
@@ -39,12 +40,12 @@ export type BackendView =
       readonly kind: "free";
       readonly counter: number;
       readonly quarantinedMs: number | undefined;
-      readonly unused?: true;
+      readonly blank?: true;
     }
   | {
       readonly backend: string;
       /**
-       * The backend didn't respond, belongs to another deployment, or is the same server as another backend.
+       * The backend didn't respond, has another list's stamp, or is the same server as another backend.
        */
       readonly kind: "fault";
       readonly error: BackendError;
@@ -75,7 +76,7 @@ export interface KeyReport {
    * until its last remaining lock expires.
    */
   readonly remainingMs: number | undefined;
-  /** The highest counter of any member, or 0 if there is none. */
+  /** The highest counter of any backend, or 0 if there is none. */
   readonly counter: number;
   /**
    * The number of lockers in the wait queue. Always 0 on backends without one, such as memcached and MySQL.
@@ -83,7 +84,7 @@ export interface KeyReport {
   readonly waiters: number;
   /** When the first locker in the wait queue started waiting, according to that locker's clock. */
   readonly waitingSince: Date | undefined;
-  /** The number of members that a lock needs. It also needs a majority of its client's list. */
+  /** The number of backends that a lock needs. */
   readonly quorum: number;
   /** In the order of the locker's backends. */
   readonly backends: readonly BackendView[];
@@ -97,7 +98,7 @@ export async function inspectKeys(
   keys: readonly string[],
   silent: Map<Endpoint, BackendError>,
 ): Promise<readonly KeyReport[]> {
-  const { endpoints, membership, system } = core;
+  const { endpoints, quorum, system } = core;
   const readOn = async (endpoint: Endpoint): Promise<readonly Reading[]> => {
     const error = silent.get(endpoint);
     if (error !== undefined) return keys.map(() => ({ kind: "fault", error }));
@@ -111,9 +112,9 @@ export async function inspectKeys(
   return keys.map((key, k) => {
     const replies = endpoints.map((endpoint): BackendReply => ({
       backend: endpoint.backend.name,
-      ...asCounted(core, endpoint, readings[endpoint.index]?.[k] as Reading),
+      ...asCounted(endpoint, readings[endpoint.index]?.[k] as Reading),
     }));
-    const status = keyStatus(...sightingsOf(core, replies));
+    const status = keyStatus(sightingsOf(replies), quorum);
 
     return {
       key,
@@ -125,13 +126,13 @@ export async function inspectKeys(
       remainingMs: status.remainingMs,
       counter: Number(status.counter),
       ...waitersOf(replies),
-      quorum: membership.quorum,
+      quorum,
       backends: replies.map((each, i) => view(each, status.roles[i])),
     };
   });
 }
 
-/** One backend's reply. A record only counts if the backend is known to belong to this deployment. */
+/** One backend's reply. */
 type BackendReply = { readonly backend: string } & Reading;
 
 /** A waiter queues on every backend that turned it down, so the longest queue contains nearly all waiters. */
@@ -152,7 +153,7 @@ function view(each: BackendReply, role: LockRole | undefined): BackendView {
   const counter = Number(reply.record.counter);
   const { status } = reply;
   const quarantinedMs = status.kind === "quarantined" ? status.remainingMs : undefined;
-  const voting = { quarantinedMs, ...(status.kind === "unused" ? { unused: true as const } : {}) };
+  const voting = { quarantinedMs, ...(status.kind === "blank" ? { blank: true as const } : {}) };
   if (lock === undefined || role === undefined) return { backend, kind: "free", counter, ...voting };
   const { owner, remainingMs } = lock;
   const fence = Number(lock.fence);

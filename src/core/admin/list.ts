@@ -9,7 +9,7 @@ import type { PeekReply } from "../store/backend.js";
 import { BackendError } from "../errors/errors.js";
 import type { ResolvedList } from "../options/calls.js";
 import { awaitConnections } from "../locker/query/await-connections.js";
-import { keysOn, portionsOf, queryStatusWithSpares, type Answer } from "../locker/query/query.js";
+import { keysOn, portionsOf, queryStatusOf, type Answer } from "../locker/query/query.js";
 import type { QuestionQueue } from "../locker/query/question-queue.js";
 import { inspectKeys, type KeyReport } from "./inspect.js";
 import type { Endpoint } from "../locker/endpoint/endpoint.js";
@@ -21,14 +21,14 @@ export type ListedBackend =
       /**
        * - "listed": complete, and the backend lost no data during the listing.
        * - "quarantined": complete, but the backend is or was quarantined, so it may have lost locks.
-       * - "unused": complete, but the backend has no metadata record. It is new, or has lost all of its data.
+       * - "blank": complete, but the backend has no stamp. It is new, or has lost all of its data.
        * - "unfinished": not complete yet.
        */
-      readonly outcome: "listed" | "quarantined" | "unused" | "unfinished";
+      readonly outcome: "listed" | "quarantined" | "blank" | "unfinished";
     }
   | {
       readonly backend: string;
-      /** The backend can't list keys, didn't respond, or doesn't belong to this deployment. */
+      /** The backend can't list keys, didn't respond, or has another list's stamp. */
       readonly outcome: "fault";
       readonly error: BackendError;
     };
@@ -58,7 +58,7 @@ interface Listed {
   readonly pages: AsyncGenerator<readonly string[], void, undefined>;
   /** Its incarnation when the listing began. Undefined unless it was voting. */
   incarnation?: string | undefined;
-  outcome: "listed" | "quarantined" | "unused" | "unfinished";
+  outcome: "listed" | "quarantined" | "blank" | "unfinished";
   error?: BackendError | undefined;
 }
 
@@ -68,7 +68,7 @@ export function listKeys(
   queue: QuestionQueue,
   { prefix, limit, signal }: ResolvedList,
 ): KeyListing {
-  const { endpoints, membership } = core;
+  const { endpoints, quorum } = core;
   const parts = endpoints.map((endpoint): Listed => ({
     endpoint,
     pages: keysOn(core, endpoint, prefix),
@@ -139,7 +139,7 @@ export function listKeys(
   async function noteIncarnations(): Promise<void> {
     const open = parts.filter(isOpen);
     const asked = open.map(({ endpoint }) => endpoint);
-    const before = await queryStatusWithSpares(core, asked);
+    const before = await queryStatusOf(core, asked);
     for (const [i, part] of open.entries()) {
       const status = before[i];
       part.incarnation = incarnationOf(status);
@@ -152,11 +152,11 @@ export function listKeys(
   async function compareIncarnations(): Promise<void> {
     const completed = parts.filter(({ error }) => error === undefined);
     const asked = completed.map(({ endpoint }) => endpoint);
-    const after = await queryStatusWithSpares(core, asked);
+    const after = await queryStatusOf(core, asked);
     for (const [i, part] of completed.entries()) {
       const status = after[i];
       if (status?.kind === "fault") part.error = status.error;
-      else if (status?.reply.kind === "unused") part.outcome = "unused";
+      else if (status?.reply.kind === "blank") part.outcome = "blank";
       else if (incarnationOf(status) !== part.incarnation) part.outcome = "quarantined";
     }
   }
@@ -169,15 +169,12 @@ export function listKeys(
         const backend = endpoint.backend.name;
         return error === undefined ? { backend, outcome } : { backend, outcome: "fault", error };
       });
-      const voters = membership.listedMembers();
-      const listed = backends.filter(
-        ({ outcome }, i) => outcome === "listed" && voters.includes(endpoints[i] as Endpoint),
-      ).length;
+      const listed = backends.filter(({ outcome }) => outcome === "listed").length;
       return {
         backends,
         keys,
         truncated,
-        complete: ended && listed >= membership.size - membership.quorum + 1,
+        complete: ended && listed >= endpoints.length - quorum + 1,
       };
     },
   };

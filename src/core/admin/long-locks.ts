@@ -1,19 +1,11 @@
-/**
- * Finds the locks that a membership change may free. Suppose a lock is detached on A, and the members become
- * A, B and C. No holder puts it on B and C, which then form a quorum and grant the key again. An ordinary
- * lock is safe, because each step of a change waits for one quarantine, by when the lock has expired or been
- * renewed on the new members.
- */
-import { InvalidOptionError } from "../errors/errors.js";
-import { formatValue } from "../errors/format.js";
+/** Finds the locks that would outlast the pause of `change-servers`. */
+import { BackendError } from "../errors/errors.js";
 import type { LockerCore } from "../locker/core.js";
-import { QuestionQueue } from "../locker/query/question-queue.js";
-import { listKeys } from "./list.js";
+import type { Endpoint } from "../locker/endpoint/endpoint.js";
+import { keysOn, portionsOf, query } from "../locker/query/query.js";
+import { labelOf } from "../protocol/owner.js";
 
-/**
- * A lock that would outlast a step of a membership change. The servers don't know whether it still has a
- * holder.
- */
+/** A detached or long lock. The servers don't know whether it still has a holder. */
 export interface LongLock {
   readonly key: string;
   /** The label of the locker that acquired it. */
@@ -22,40 +14,37 @@ export interface LongLock {
   readonly remainingMs: number;
 }
 
-/** The detached and long locks that are held now. */
-export interface LongLocks {
+interface LongLocks {
   /** The last to expire comes first. */
   readonly locks: readonly LongLock[];
-  /**
-   * False if there may be more, because too many backends are down, have lost data or can't list their keys.
-   */
-  readonly complete: boolean;
+  /** The endpoints that have listed all of their keys. */
+  readonly listed: readonly Endpoint[];
 }
 
-/** @internal */
-export async function findLongLocks(core: LockerCore): Promise<LongLocks> {
-  const listing = listKeys(core, new QuestionQueue(core), { prefix: "", limit: Infinity, signal: undefined });
-  const locks: LongLock[] = [];
-  for await (const { key, label, remainingMs = 0 } of listing) {
-    if (remainingMs > core.resolved.deployment.quarantineMs) locks.push({ key, label, remainingMs });
-  }
-  return {
-    locks: locks.sort((a, b) => b.remainingMs - a.remainingMs),
-    complete: listing.coverage.complete,
+/** It ignores stamps, since the locks belong to the old list. @internal */
+export async function findLongLocks(
+  core: LockerCore,
+  endpoints: readonly Endpoint[],
+  longerThanMs: number,
+): Promise<LongLocks> {
+  const locks = new Map<string, LongLock>();
+  const inspect = async (endpoint: Endpoint, key: string): Promise<void> => {
+    const answer = await query(core, endpoint, (session, caller) => session.inspect(key, caller));
+    if (answer.kind === "fault") throw answer.error;
+    const { owner = "", remainingMs = 0 } = answer.reply.lock ?? {};
+    if (remainingMs > longerThanMs) locks.set(key, { key, label: labelOf(owner), remainingMs });
   };
-}
 
-/** Throws `INVALID_OPTION` if there are any. @internal */
-export function rejectLongLocks({ locks: [first, ...others] }: LongLocks): void {
-  if (first === undefined) return;
-  const keys = `${formatValue(first.key)}${others.length === 0 ? "" : ` and ${others.length} more`}`;
-  const message =
-    `this change may free detached or long locks (${keys}), so nothing was changed. Wait until they are released or ` +
-    "expire, or accept that with mayFreeLongLocks: true";
-  throw new InvalidOptionError(
-    "mayFreeLongLocks",
-    "true while detached or long locks are held",
-    false,
-    message,
-  );
+  const listed: Endpoint[] = [];
+  for (const endpoint of endpoints) {
+    try {
+      for await (const page of keysOn(core, endpoint))
+        for (const keys of portionsOf(page)) await Promise.all(keys.map((key) => inspect(endpoint, key)));
+      listed.push(endpoint);
+    } catch (error) {
+      // memcached can't list its keys. The caller says so if the other servers aren't enough.
+      if (!(error instanceof BackendError)) throw error;
+    }
+  }
+  return { locks: [...locks.values()].sort((a, b) => b.remainingMs - a.remainingMs), listed };
 }

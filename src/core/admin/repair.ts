@@ -12,7 +12,6 @@ import {
 } from "../errors/errors.js";
 import { awaitConnections } from "../locker/query/await-connections.js";
 import { query, queryStatusOf, type Answer } from "../locker/query/query.js";
-import { mismatchAmong } from "../locker/membership/problems.js";
 import { voteReport } from "../locker/endpoint/vote-report.js";
 import { fullName } from "../errors/backend-name.js";
 
@@ -86,53 +85,42 @@ export async function raiseEverywhere(
 /** @internal */
 export async function quarantineBackend(core: LockerCore, given: string): Promise<QuarantineReport> {
   const name = fullName(core.resolved.backends, given);
-  const { endpoints, membership, system } = core;
+  const { endpoints } = core;
   const endpoint = endpoints.find(({ backend }) => backend.name === name);
   if (endpoint === undefined) {
     const names = endpoints.map(({ backend }) => formatValue(backend.name)).join(", ");
     throw new InvalidOptionError("quarantine(backend)", `the name of a backend: ${names}`, name);
   }
 
-  await awaitConnections(core, "all");
-  // The quarantine drops the backend's membership. We learn it from the other backends first, so we can
-  // restore it.
-  await queryStatusOf(core, endpoints);
-  const askedAt = system.now();
+  await rejectWrongList(core);
   const answer = await query(core, endpoint, (session, caller) => session.quarantine(caller), { once: true });
-  if (answer.kind === "fault") {
-    membership.failed(endpoint, answer.error);
-    throw answer.error;
-  }
+  if (answer.kind === "fault") throw answer.error;
 
-  membership.handleReply(endpoint, askedAt, answer.reply);
-  const report: QuarantineReport = { backend: name, remainingMs: answer.reply.remainingMs };
+  const report: QuarantineReport = { backend: name, remainingMs: endpoint.deployment.quarantineMs };
   core.reporter.emit("quarantineStarted", () => report);
   return report;
 }
 
-/**
- * Sends a change to all backends of this deployment, and tolerates unreachable ones. Rejects with
- * `CONFIG_MISMATCH` if too few backends belong to the deployment, or with `SAME_BACKEND`.
- */
+/** Rejects with `DEPLOYMENT_MISMATCH` or `SAME_BACKEND`. Another list's servers aren't ours to change. */
+async function rejectWrongList(core: LockerCore): Promise<void> {
+  await awaitConnections(core, "all");
+  await queryStatusOf(core, core.endpoints);
+  const problem = core.servers.problem();
+  if (problem !== undefined) throw problem;
+}
+
+/** Sends a change to all backends, and tolerates unreachable ones. */
 async function change<T>(
   core: LockerCore,
   call: (session: BackendSession, caller: Caller) => Promise<T>,
 ): Promise<readonly { readonly answer: Answer<T>; readonly vote: VoteReport }[]> {
-  const { endpoints, system, membership } = core;
-  await awaitConnections(core, "all");
-  await queryStatusOf(core, endpoints);
-  const problem = membership.problem();
-  if (problem !== undefined) throw problem;
+  const { endpoints, system } = core;
+  await rejectWrongList(core);
 
   const startedAt = system.now();
   return Promise.all(
     endpoints.map(async (endpoint) => {
-      const mismatch = membership.mismatchOf(endpoint);
-      // A backend of another deployment is skipped, because its locks aren't ours to change.
-      const answer: Answer<T> =
-        mismatch === undefined
-          ? await query(core, endpoint, call, { once: true })
-          : { kind: "fault", error: mismatch };
+      const answer = await query(core, endpoint, call, { once: true });
       const tookMs = elapsedMs(startedAt, system.now());
       if (answer.kind === "fault") return { answer, vote: voteReport(endpoint, answer.error, tookMs) };
       return { answer, vote: { backend: endpoint.backend.name, vote: "confirmed", elapsedMs: tookMs } };
@@ -145,19 +133,7 @@ function requireQuorum(
   { key, votes }: { readonly key: string; readonly votes: readonly VoteReport[] },
   hint: string,
 ): void {
-  const members = core.membership.listedMembers();
-  const rule = {
-    ...core.membership.quorumConfig,
-    isSpare: core.endpoints.map((each) => !members.includes(each)),
-  };
-  if (isEnough(rule, votes, ({ vote }) => vote === "confirmed")) return;
-
-  const mismatch = mismatchAmong(votes, core.membership.quorum);
-  if (mismatch !== undefined) throw mismatch;
+  if (isEnough(core.quorum, votes, ({ vote }) => vote === "confirmed")) return;
   const waitedMs = Math.max(...votes.map(({ elapsedMs }) => elapsedMs));
-  const hints = [hint, core.membership.listMismatch()];
-  throw new NoQuorumError(
-    { key, votes, attempts: 1, waitedMs, retryAfterMs: undefined },
-    hints.filter(Boolean).join("; "),
-  );
+  throw new NoQuorumError({ key, votes, attempts: 1, waitedMs, retryAfterMs: undefined }, hint);
 }

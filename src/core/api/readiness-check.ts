@@ -1,6 +1,6 @@
 /**
  * Finds out whether a lock could be granted, by taking one. Nothing less would do: a full or read-only server
- * answers reads, and new servers are only bootstrapped by an attempt, which a process that gets no traffic
+ * answers reads, and new servers are only stamped by an attempt, which a process that gets no traffic
  * would never make.
  */
 import { ClosedError, LockHeldError, NoQuorumError } from "../errors/errors.js";
@@ -51,7 +51,7 @@ export class ReadinessCheck {
     this.#context = context;
   }
 
-  /** A test outlives a caller that times out, so a slow dial or a bootstrap still benefits the next call. */
+  /** A test outlives a caller that times out, so a slow dial or a survey still benefits the next call. */
   async run(timeoutMs: number): Promise<void> {
     const { core } = this.#context;
     const { system, draining } = core;

@@ -20,14 +20,6 @@ export const GRANT_PERMISSIONS: string = `grant the user the required permission
 export const FOLLOW_PRIMARY =
   "a primary and its replicas count as one backend, so list only one address that always leads to the primary (a writer endpoint, a load balancer or a DNS name)";
 
-/**
- * For a client that misses members and finds its own backends empty. It must come before any advice to run
- * `change-servers`, which would move the membership to this client's namespace and lock out all other
- * clients.
- */
-export const COMPARE_NAMESPACES =
-  "compare this client's prefix, keyPrefix, table, collection and database with those of the other clients";
-
 /** Follows the advice to make a server durable, which is a setting of the whole server. */
 export const SLOWS_WRITES = "which slows down your application's writes too";
 
@@ -63,11 +55,13 @@ export const GENERAL_REMEDIES: Readonly<Record<string, string | undefined>> = {
   BACKEND_SAME_SERVER: "point each backend to a separate server",
 };
 
-/** For the startup wait. After a restart, `init` could give a held lock a second holder. */
-export const SKIP_STARTUP_WAIT = "if the servers are new, quorum-lock init skips the wait";
+/** After a restart, `init` could give a held lock a second holder. */
+export const INIT_FIRST =
+  "servers that have just started look the same, so they wait once too, unless quorum-lock init runs before their first lock";
 
-/** A client that still reaches the missing servers would keep locking there, beside the forced deployment. */
-export const FORCE_INIT = "and no running client can reach them, run quorum-lock init --force";
+/** For a new client that finds only blank servers, while others are silent. */
+export const FORCE_INIT =
+  "bring up the missing backends, or if that is impossible, run quorum-lock init --force";
 
 export const FULL_REJECTS_WRITES = "a full server then rejects writes, including your application's";
 

@@ -1,9 +1,9 @@
 import { hash } from "node:crypto";
 
 /**
- * The first eight hex digits of the SHA-256. This is part of the stored format: all clients must derive the
- * same ids for members, deployments and membership changes.
+ * The first hex digits of the SHA-256. This is part of the stored format: all clients must derive the same
+ * names for the founders in a stamp.
  */
-export function shortHash(text: string): string {
-  return hash("sha256", text, "hex").slice(0, 8);
+export function shortHash(text: string, digits: number = 8): string {
+  return hash("sha256", text, "hex").slice(0, digits);
 }

@@ -71,8 +71,9 @@ export interface WithLockOptions extends CallbackOptions {
    * process exits. The call doesn't wait for that time to pass. It can't be combined with `reentrant`.
    * Default 0.
    *
-   * For a cron job, use `tryWithLock`: `withLock` would wait for the hold to end, and run the job again. See
-   * `docs/locking/cron-jobs.md`.
+   * For a cron job, use `tryWithLock`: `withLock` would wait for the hold to end, and run the job again. With
+   * this option, `tryWithLock` waits out a quarantine, and an outage for up to half of the hold, so that the
+   * job doesn't lose its period. See `docs/locking/cron-jobs.md`.
    *
    * @example
    * ```ts

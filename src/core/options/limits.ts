@@ -6,7 +6,7 @@ export const DEFAULTS = {
   maxValidityMs: 30_000,
   clockSkewMs: 1_000,
   driftPpm: 5_000,
-  restartGuard: "auto",
+  restartGuard: "on",
   tokenRetentionMs: 3_600_000,
   fanOut: "auto",
   maxRetryDelayMs: 250,

@@ -25,7 +25,7 @@ export interface Promised {
   /** The highest fence among the votes that counted. */
   readonly fence: bigint;
   readonly quorum: number;
-  /** The number of members. */
+  /** The number of backends. */
   readonly size: number;
   /** The time just before the first request was sent. */
   readonly sentAt: Instant;

@@ -92,10 +92,10 @@ export function backoffMs(retry: BackoffBounds, tally: Tally, wait: WaitState, r
  *   closer together than a reservation lasts would keep the holder off C for the whole wait. So every backend
  *   must show a lock.
  */
-function mayPollEagerly({ rule, votes }: Tally, { hasTicket }: WaitState): boolean {
+function mayPollEagerly({ quorum, votes }: Tally, { hasTicket }: WaitState): boolean {
   const fences = votes.map((vote) => (vote?.kind === "held" ? vote.holderFence : undefined));
   if (hasTicket && fences.includes(undefined)) return false;
-  return fences.some((fence) => fence !== undefined && isEnough(rule, fences, (each) => each === fence));
+  return fences.some((fence) => fence !== undefined && isEnough(quorum, fences, (each) => each === fence));
 }
 
 /**

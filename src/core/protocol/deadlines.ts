@@ -46,11 +46,8 @@ export function maxAttemptMs(maxValidityMs: number): number {
  * For how long a vote counts, if that is longer than {@link maxAttemptMs}. It is 0
  * unless the client lists one durable server.
  *
- * Such a client can only win if that server is the whole quorum. Its grant then decides the attempt, and a
- * late reply is the same as a prompt one whose holder is paused at once. Every rule already allows for such a
- * holder, except the bootstrap pause, which needs its heartbeat. Suppose a lone Redis grants a key and
- * restarts empty. A new client bootstraps it and gets the key, and then the first reply arrives. So the
- * server must be durable.
+ * That server's grant decides the attempt, so a late reply is the same as a prompt one whose holder is paused
+ * at once. Every rule already allows for such a holder.
  *
  * A lease counts from its request, and its renewal will be just as slow, so a grant that takes more than half
  * of the TTL can't be kept. If nobody renews the lease, its holder has chosen the TTL by its work, and needs

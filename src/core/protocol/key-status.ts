@@ -2,12 +2,11 @@
  * Summarizes the records of one key on all backends, for `inspect` and `list`. No decision about a lease uses
  * it. It is a plain quorum read (Gifford 1979), and writes nothing back.
  */
-import { backendsNeeded, type QuorumRule } from "./quorum.js";
 import { higherFence } from "./token.js";
 
 /**
- * What one backend reported. `doubtful`: the backend is quarantined, so it may have lost a lock that is in
- * use.
+ * What one backend reported. `doubtful`: the backend is blank or quarantined, so it may have lost a lock that
+ * is in use.
  */
 export type KeySighting =
   | {
@@ -23,8 +22,7 @@ export type KeySighting =
 
 /**
  * The state of a key.
- * - "held": one owner has the lock on a quorum of the members. It needn't have any spares, since its list may
- *   be shorter.
+ * - "held": one owner has the lock on a quorum.
  * - "contended": two or more owners have locks, and none of them can have a quorum.
  * - "orphan": one owner has locks, but can't have a quorum. The locks are left over from a failed attempt or
  *   a lost lease.
@@ -56,7 +54,7 @@ export interface KeyStatus {
    * For a held key, the time until fewer than a quorum have its lock. Otherwise, until the last lock expires.
    */
   readonly remainingMs: number | undefined;
-  /** The highest counter of any member; 0 when there is none. */
+  /** The highest counter of any backend; 0 when there is none. */
   readonly counter: bigint;
   /** One role for each backend; undefined where no lock was seen. */
   readonly roles: readonly (LockRole | undefined)[];
@@ -64,23 +62,17 @@ export interface KeyStatus {
 
 type Locked = Extract<KeySighting, { kind: "locked" }>;
 
-/** `seen` has one entry per listed backend, followed by a fault for each member that the list lacks. */
-export function keyStatus(seen: readonly KeySighting[], rule: QuorumRule): KeyStatus {
-  const { quorum, isSpare } = rule;
-  const listed = seen.slice(0, isSpare.length);
-  const members = seen.filter((_, i) => isSpare[i] !== true);
-  const locks = locksIn(seen);
+/** `seen` has one entry per backend. */
+export function keyStatus(seen: readonly KeySighting[], quorum: number): KeyStatus {
+  const locks = seen.filter((each) => each.kind === "locked");
   const owners = [...new Set(locks.map(({ owner }) => owner))];
-  const holder = owners.find((owner) => ownedBy(locksIn(members), owner).length >= quorum);
+  const holder = owners.find((owner) => ownedBy(locks, owner).length >= quorum);
 
-  // An owner with a majority of the list may follow another membership, and keeps this client from locking
-  // either way.
-  const mayHold = (owner: string | undefined): boolean =>
-    most(members, owner) >= quorum || most(listed, owner) >= backendsNeeded(rule);
+  const mayHold = (owner: string | undefined): boolean => most(seen, owner) >= quorum;
   const possible = new Set(owners.filter(mayHold));
   const isUnknown = possible.size > 0 || mayHold(undefined);
   const state = holder === undefined ? stateWithoutHolder(owners, isUnknown) : "held";
-  const held = holder === undefined ? undefined : ownedBy(locksIn(members), holder);
+  const held = holder === undefined ? undefined : ownedBy(locks, holder);
 
   const roleOf = (owner: string): LockRole => {
     if (owner === holder) return "holder";
@@ -89,7 +81,7 @@ export function keyStatus(seen: readonly KeySighting[], rule: QuorumRule): KeySt
   };
 
   let counter = 0n;
-  for (const each of members) if (each.kind !== "fault") counter = higherFence(counter, each.counter);
+  for (const each of seen) if (each.kind !== "fault") counter = higherFence(counter, each.counter);
 
   return {
     state,
@@ -114,10 +106,6 @@ function most(seen: readonly KeySighting[], owner: string | undefined): number {
   return seen.filter(
     (each) => each.kind === "fault" || each.doubtful || (each.kind === "locked" && each.owner === owner),
   ).length;
-}
-
-function locksIn(seen: readonly KeySighting[]): readonly Locked[] {
-  return seen.filter((each) => each.kind === "locked");
 }
 
 function ownedBy(locks: readonly Locked[], owner: string): readonly Locked[] {

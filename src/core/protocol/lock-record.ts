@@ -254,7 +254,8 @@ export function releaseKey(
 
 /**
  * A release that takes effect later: the lock ends after `ttlMs`, unless it would end sooner anyway. As with
- * any release, the owner has stopped relying on the lock, and must not cut off its successor's.
+ * any release, the owner has stopped relying on the lock. Without the owner check, a request that is delayed
+ * until the next holder has the key would end that holder's lock while its lease is still valid.
  */
 export function shortenKey(
   record: LockRecord | undefined,

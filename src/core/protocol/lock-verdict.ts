@@ -4,7 +4,7 @@
  * lost it.
  */
 import { keyStatus, type KeySighting } from "./key-status.js";
-import { isEnough, type QuorumRule } from "./quorum.js";
+import { isEnough } from "./quorum.js";
 
 interface FoundHolder {
   readonly owner: string;
@@ -30,8 +30,8 @@ export type LockVerdict =
   | { readonly kind: "unknown" };
 
 /** The arguments are those of {@link keyStatus}. A backend that hasn't replied yet counts as a fault. */
-export function lockVerdict(seen: readonly KeySighting[], rule: QuorumRule): LockVerdict {
-  const { state, roles, token, remainingMs } = keyStatus(seen, rule);
+export function lockVerdict(seen: readonly KeySighting[], quorum: number): LockVerdict {
+  const { state, roles, token, remainingMs } = keyStatus(seen, quorum);
   const locks = seen
     .filter((_, i) => roles[i] === "holder" || roles[i] === "possible-holder")
     .filter((each) => each.kind === "locked");
@@ -46,7 +46,7 @@ export function lockVerdict(seen: readonly KeySighting[], rule: QuorumRule): Loc
   // Suppose a lease is on A and B, and A restarts empty. If A counted, it would form a quorum with C that has
   // no lock.
   const isReliable = (each: KeySighting): boolean => each.kind !== "fault" && !each.doubtful;
-  if (!isEnough(rule, seen.slice(0, rule.isSpare.length), isReliable)) return { kind: "unknown" };
+  if (!isEnough(quorum, seen, isReliable)) return { kind: "unknown" };
 
   // Suppose only A has a lock, and C is down. That may be an orphan, or a lease that A and C have granted. In
   // both cases, nobody else can get the key.

@@ -10,14 +10,9 @@
  * asks B and C, it could get token 6. So B's counter is first raised to 10, as in the write-back phase of ABD
  * (Attiya, Bar-Noy and Dolev, 1995). The attempt wins when a quorum is known to store the token. Every later
  * quorum includes one of those backends, and gets a higher fence from it.
- *
- * In this file, a quorum is any group of backends that satisfies the {@link QuorumRule}. Spares only
- * contribute their locks. If their fences counted, a server with a wrong clock or another deployment's
- * counter could set our tokens.
  */
 import { assert, broken, unreachable } from "./assert.js";
-import { isSameMembership, type Membership } from "./membership.js";
-import { isEnough, type QuorumRule } from "./quorum.js";
+import { isEnough } from "./quorum.js";
 import type { Instant } from "./time.js";
 import { higherFence } from "./token.js";
 
@@ -36,6 +31,7 @@ export type Vote =
       readonly holderFence?: bigint;
     }
   | { readonly kind: "quarantined"; readonly remainingMs: number }
+  | { readonly kind: "blank" }
   | { readonly kind: "fault" };
 
 export type RaiseVote = "raised" | "refused" | "fault";
@@ -59,10 +55,9 @@ export type VoteState =
    * Granted more than the token after the token was fixed. It may have given this token to another attempt.
    */
   | "ahead"
-  /** Is a spare, and has granted. */
-  | "locked"
   | "held"
   | "quarantined"
+  | "blank"
   /** The acquire or the raise failed or timed out. */
   | "fault"
   /** Rejected the raise, because it no longer has the lock that it granted. */
@@ -70,7 +65,7 @@ export type VoteState =
 
 /** The votes of one attempt. Values are replaced, never edited. */
 export interface Tally {
-  readonly rule: QuorumRule;
+  readonly quorum: number;
   /** The deadline for winning, on the local clock. */
   readonly winBefore: Instant;
   readonly states: readonly VoteState[];
@@ -80,12 +75,11 @@ export interface Tally {
   readonly token: bigint | undefined;
 }
 
-export function startTally(rule: QuorumRule, winBefore: Instant): Tally {
-  const n = rule.isSpare.length;
+export function startTally(n: number, quorum: number, winBefore: Instant): Tally {
   // `Array.from` makes packed lists. V8 copies them ten times faster than what `new Array(n)` makes.
   const states = (WAITING[n] ??= Array.from({ length: n }, () => "unanswered"));
   const votes = (NOTHING[n] ??= Array.from({ length: n }, () => undefined));
-  return { rule, winBefore, states, votes, token: undefined };
+  return { quorum, winBefore, states, votes, token: undefined };
 }
 
 /**
@@ -103,24 +97,13 @@ const NOTHING: (readonly undefined[])[] = [];
 export function countVote(tally: Tally, index: number, vote: Vote): Tally {
   if (stateOf(tally, index) !== "unanswered") return tally;
 
-  const { rule, winBefore, token } = tally;
+  const { quorum, winBefore, token } = tally;
   const votes = tally.votes.with(index, vote);
-  const isSpareGrant = vote.kind === "granted" && rule.isSpare[index] === true;
-  const states = tally.states.with(index, isSpareGrant ? "locked" : stateAfter(vote, token));
-  if (token === undefined && isEnough(rule, states, hasGranted)) return fixToken(tally, states, votes);
+  const states = tally.states.with(index, stateAfter(vote, token));
+  if (token === undefined && isEnough(quorum, states, hasGranted)) return fixToken(tally, states, votes);
 
   // The fields are listed, here and below, because spreading the object takes ten times as long.
-  return { rule, winBefore, states, votes, token };
-}
-
-/**
- * Records whether a backend is a spare, which only its reply can show for certain. Call it before
- * {@link countVote}.
- */
-export function withStanding(tally: Tally, index: number, isSpare: boolean): Tally {
-  const { rule } = tally;
-  if (rule.isSpare[index] === isSpare || stateOf(tally, index) !== "unanswered") return tally;
-  return { ...tally, rule: { ...rule, isSpare: rule.isSpare.with(index, isSpare) } };
+  return { quorum, winBefore, states, votes, token };
 }
 
 function stateAfter(vote: Vote, token: bigint | undefined): VoteState {
@@ -131,6 +114,7 @@ function stateAfter(vote: Vote, token: bigint | undefined): VoteState {
       return vote.fence < token ? "behind" : "ahead";
     case "held":
     case "quarantined":
+    case "blank":
     case "fault":
       return vote.kind;
     default:
@@ -139,7 +123,7 @@ function stateAfter(vote: Vote, token: bigint | undefined): VoteState {
 }
 
 /** Fixes the token once a quorum has granted. */
-function fixToken({ rule, winBefore }: Tally, before: Tally["states"], votes: Tally["votes"]): Tally {
+function fixToken({ quorum, winBefore }: Tally, before: Tally["states"], votes: Tally["votes"]): Tally {
   let token = 0n;
   votes.forEach((vote, i) => {
     if (vote?.kind === "granted" && before[i] === "granted") token = higherFence(token, vote.fence);
@@ -147,7 +131,7 @@ function fixToken({ rule, winBefore }: Tally, before: Tally["states"], votes: Ta
   const states = before.map((state, i) =>
     state === "granted" ? stateAfter(votes[i] as Vote, token) : state,
   );
-  return { rule, winBefore, states, votes, token };
+  return { quorum, winBefore, states, votes, token };
 }
 
 export function dueRaises(tally: Tally): readonly number[] {
@@ -189,17 +173,17 @@ export function verdict(tally: Tally, now: Instant): Verdict {
   return hasQuorum(tally, mayConfirm) ? "pending" : "lost";
 }
 
-function hasQuorum({ rule, states }: Tally, counts: (state: VoteState) => boolean): boolean {
-  return isEnough(rule, states, counts);
+function hasQuorum({ quorum, states }: Tally, counts: (state: VoteState) => boolean): boolean {
+  return isEnough(quorum, states, counts);
 }
 
 function hasGranted(state: VoteState): boolean {
-  return state === "granted" || state === "locked";
+  return state === "granted";
 }
 
 /** True for a backend that has done all that a win needs of it. */
 export function isConfirmed(state: VoteState | undefined): boolean {
-  return state === "known" || state === "locked";
+  return state === "known";
 }
 
 export function mayConfirm(state: VoteState): boolean {
@@ -212,39 +196,12 @@ export function mayConfirm(state: VoteState): boolean {
   );
 }
 
-/** What a client knows about the membership while it counts votes. */
-export interface Electorate {
-  readonly membership: Membership | undefined;
-  readonly quorum: number;
-  /** The number of endpoints that aren't known to be spares. */
-  readonly possibleMembers: number;
-  /** The set of endpoints that report the same member id as another one. */
-  readonly twins: number;
-}
-
-/**
- * True if an attempt may go on after its client has learned more about the membership. Votes under different
- * memberships must not be added up, since a mix of the two may be a quorum of neither. The tally's quorum
- * must also remain both sufficient and within reach.
- */
-export function votesStillCount({ rule }: Tally, before: Electorate, next: Electorate): boolean {
-  // An endpoint that has already voted may have turned out to be a twin, and its member must not vote a
-  // second time.
-  if (next.twins !== before.twins) return false;
-
-  // No vote counts until a membership is known, so the first one invalidates nothing.
-  const isSame =
-    before.membership === undefined ||
-    (next.membership !== undefined && isSameMembership(before.membership, next.membership));
-  return isSame && next.quorum <= rule.quorum && next.possibleMembers >= rule.quorum;
-}
-
 /**
  * The backends that may hold this attempt's lock. That includes silent ones, which may still execute the
  * request.
  */
 export function toRelease(tally: Tally): readonly number[] {
-  return indexesOf(tally, (state) => state !== "held" && state !== "quarantined");
+  return indexesOf(tally, (state) => state !== "held" && state !== "quarantined" && state !== "blank");
 }
 
 export type AcquireFailureReason = "held" | "contended" | "no-quorum" | "quarantined";
@@ -263,8 +220,6 @@ export type AcquireFailureReason = "held" | "contended" | "no-quorum" | "quarant
 export function failureReason(tally: Tally): AcquireFailureReason {
   const { states } = tally;
   if (states.includes("held") && hasQuorum(tally, hasVoted)) {
-    // A spare's grant counts too. It may be what the rival on the members lacks, and then neither attempt has
-    // won.
     return states.some((state) => hasGranted(state) || state === "known") ? "contended" : "held";
   }
 
@@ -282,7 +237,7 @@ export function isRefusalUnconfirmed(tally: Tally): boolean {
 
 /** True for a backend that has granted or refused. */
 function hasVoted(state: VoteState): boolean {
-  return state !== "unanswered" && state !== "quarantined" && state !== "fault";
+  return state !== "unanswered" && state !== "quarantined" && state !== "blank" && state !== "fault";
 }
 
 /**
@@ -298,12 +253,12 @@ export function freeInMs(tally: Tally, presumedMs: readonly number[] = NONE): nu
     return tally.states[i] === "fault" ? Infinity : waitMsOf(vote);
   });
   const ascending = waitsMs.filter(Number.isFinite).sort((a, b) => a - b);
-  return ascending.find((limitMs) => isEnough(tally.rule, waitsMs, (waitMs) => waitMs <= limitMs));
+  return ascending.find((limitMs) => isEnough(tally.quorum, waitsMs, (waitMs) => waitMs <= limitMs));
 }
 
 /** How long it takes until one backend could grant the key. Infinity if its vote doesn't say. */
 function waitMsOf(vote: Vote): number {
-  if (vote.kind === "fault") return Infinity;
+  if (vote.kind === "fault" || vote.kind === "blank") return Infinity;
   if (vote.kind === "granted") return 0;
   if (vote.kind === "held" && vote.reserved === true) return Infinity;
   return vote.remainingMs ?? Infinity;
@@ -315,8 +270,12 @@ function stateOf(tally: Tally, index: number): VoteState {
   return tally.states[index] ?? broken("votes come from the attempt's own backends");
 }
 
-function withState({ rule, winBefore, states, votes, token }: Tally, index: number, state: VoteState): Tally {
-  return { rule, winBefore, states: states.with(index, state), votes, token };
+function withState(
+  { quorum, winBefore, states, votes, token }: Tally,
+  index: number,
+  state: VoteState,
+): Tally {
+  return { quorum, winBefore, states: states.with(index, state), votes, token };
 }
 
 function indexesOf(tally: Tally, wanted: (state: VoteState) => boolean): readonly number[] {

@@ -5,11 +5,14 @@
  * The backends store the whole time before the callback starts. From then on, no extension asks for less than
  * the rest of it, and a release only shortens the lock to that rest.
  */
+import { NoQuorumError, QuarantinedError } from "../errors/errors.js";
 import { confirmEverywhere } from "../locker/hold/detached-lock.js";
 import type { HeldLease } from "../locker/hold/held-lease.js";
 import type { LockerInternals } from "../locker/hold/internals.js";
+import { either, sleep, throwIfInterrupted, within } from "../locker/time/interruption.js";
 import type { ResolvedAcquire } from "../options/calls.js";
-import { after } from "../protocol/time.js";
+import { defaultWaitMs } from "../options/locker.js";
+import { after, elapsedMs } from "../protocol/time.js";
 
 export interface MinHold {
   readonly leases: readonly HeldLease[];
@@ -17,12 +20,16 @@ export interface MinHold {
 }
 
 export async function acquireWithMinHold(
-  { core, acquire }: LockerInternals,
+  internals: LockerInternals,
   keys: readonly string[],
   options: ResolvedAcquire,
   minHoldMs: number,
 ): Promise<MinHold> {
-  const leases = await acquire(keys, { ...options, ttlMs: Math.max(minHoldMs, options.ttlMs) });
+  const { core } = internals;
+  const longer = { ...options, ttlMs: Math.max(minHoldMs, options.ttlMs) };
+  const leases = await (options.waitMs === 0
+    ? acquireUnlessHeld(internals, keys, longer, minHoldMs)
+    : internals.acquire(keys, longer));
 
   const endsAt = after(core.system.now(), minHoldMs);
   for (const lease of leases) {
@@ -44,6 +51,56 @@ export async function acquireWithMinHold(
     return lease.releaseInBatch();
   }
 
-  await Promise.all(leases.map(copyToAll));
+  await within(
+    core.system,
+    Infinity,
+    either(core.closing, options.signal),
+    Promise.all(leases.map(copyToAll)),
+  );
+  if (options.signal?.aborted === true) {
+    // The work hasn't started, so the hold would only make the other hosts skip it.
+    for (const lease of leases) lease.keepLockUntil(undefined);
+    await Promise.all(leases.map((lease) => lease.releaseInBatch()));
+    throwIfInterrupted(core.closing, keys[0] ?? "", options.signal);
+  }
   return { leases, release: () => Promise.all(leases.map(release)) };
+}
+
+/** Short enough for every waiting host to see the winner's hold. */
+const MAX_RETRY_DELAY_MS = 250;
+
+/**
+ * Doesn't wait for a holder, but does wait for the servers. If every host gave up during a quarantine, nobody
+ * would run this period's job.
+ *
+ * An outage is only waited out for half of the hold. Suppose this host alone is cut off, while another runs
+ * the job. If it got the key after that hold had ended, it would run the job again.
+ */
+async function acquireUnlessHeld(
+  { core, acquire }: LockerInternals,
+  keys: readonly string[],
+  options: ResolvedAcquire,
+  minHoldMs: number,
+): Promise<readonly HeldLease[]> {
+  const { system, resolved, reporter } = core;
+  const [key = ""] = keys;
+  const closing = core.drain.closingFor(options);
+  const quarantineWaitMs = defaultWaitMs(resolved.deployment.quarantineMs);
+  const outageWaitMs = Math.min(minHoldMs / 2, quarantineWaitMs);
+  const startedAt = system.now();
+
+  for (let hasWarned = false; ; hasWarned = true) {
+    try {
+      return await acquire(keys, options);
+    } catch (error) {
+      if (!(error instanceof QuarantinedError || error instanceof NoQuorumError)) throw error;
+      const limitMs = outageWaitMs + (error instanceof QuarantinedError ? quarantineWaitMs : 0);
+      if (!hasWarned) reporter.warn({ code: "LONG_WAIT", message: `still waiting: ${error.message}`, key });
+
+      const delayMs = Math.min(MAX_RETRY_DELAY_MS, minHoldMs / 4) * (0.5 + system.random() / 2);
+      await sleep(system, delayMs, either(closing, options.signal));
+      throwIfInterrupted(closing, key, options.signal);
+      if (elapsedMs(startedAt, system.now()) >= limitMs) throw error;
+    }
+  }
 }

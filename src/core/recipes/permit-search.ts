@@ -58,7 +58,7 @@ export class PermitSearch {
    * between two polls.
    */
   lineFor(options: ResolvedAcquire): PermitLine {
-    const polls = this.#permits.context.core.membership.areEnough((each) => each.lacksWaitQueue);
+    const polls = this.#permits.context.core.servers.areEnough((each) => each.lacksWaitQueue);
     const { ttlMs, keepAlive, ownerSuffix } = options;
     const terms = polls ? Symbol() : `${ttlMs} ${keepAlive} ${ownerSuffix}`;
 

@@ -4,8 +4,7 @@
  * Some servers show a write to readers before it is durable: a standalone MongoDB while its disk is stalled,
  * and PostgreSQL after a commit was canceled while it waited for its standby. Suppose an acquire times out
  * there, and its retry finds the lock in place. If the retry reported a grant without writing, a crash or a
- * failover would erase a lock that has a holder. A claim, a ballot or an operator's pause would be lost in
- * the same way.
+ * failover would erase a lock that has a holder.
  *
  * A read may also be stale, as on etcd and Galera, and show a change that has since been replaced. Only a
  * conditional write proves that the record is current.

@@ -15,7 +15,7 @@ export interface PageReader {
 const MAX_LOCKS = 20_000;
 
 export function createPageReader(locker: Locker): PageReader {
-  const { deployment, configuredQuorum } = QuorumLocker.coreOf(locker).resolved;
+  const { deployment } = QuorumLocker.coreOf(locker).resolved;
   const feedOf = <T>(read: () => Promise<T>): Feed<T> =>
     new Feed(read, (error) => failureText(locker, error));
 
@@ -24,7 +24,7 @@ export function createPageReader(locker: Locker): PageReader {
 
   /** The diagnosis of `check --read-only`. */
   async function checkBackends(): Promise<CheckReport> {
-    return diagnose(await locker.admin.checkHealth(), { ...deployment, configuredQuorum }, new Map());
+    return diagnose(await locker.admin.checkHealth(), deployment, new Map());
   }
 
   // The health check goes first, so that it doesn't queue behind the listings that the same request starts.

@@ -17,7 +17,7 @@ const VOTING_TOPICS: ReadonlySet<CheckFinding["topic"]> = new Set([
 const STATUSES: Readonly<Record<BackendClass, Status>> = {
   voting: { text: "healthy", tone: "good" },
   quarantined: { text: "quarantined", tone: "doubtful" },
-  new: { text: "not in service", tone: "neutral" },
+  blank: { text: "not in service", tone: "neutral" },
   refused: { text: "unusable", tone: "bad" },
   unreachable: { text: "unreachable", tone: "bad" },
   duplicate: { text: "duplicate", tone: "bad" },
@@ -64,7 +64,7 @@ export function quorumStatus(report: CheckReport): Status {
   const problems = findingsOf(report).filter(({ finding }) => finding.level === "problem").length;
   if (level === "warning") return { text: "quorum at risk", tone: "doubtful" };
   if (problems > 0) return { text: `quorum, but ${plural(problems, "problem")}`, tone: "bad" };
-  return report.votes === 0 ? STATUSES.new : { text: "quorum ok", tone: "good" };
+  return report.votes === 0 ? STATUSES.blank : { text: "quorum ok", tone: "good" };
 }
 
 export function findingStatus({ level, text }: CheckFinding): Status {

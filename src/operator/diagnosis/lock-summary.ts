@@ -99,7 +99,7 @@ export function coverageText({
 
 const OUTCOMES = {
   quarantined: "quarantined, may have lost locks",
-  unused: NEW,
+  blank: NEW,
   unfinished: "scan incomplete",
   listed: "",
 };

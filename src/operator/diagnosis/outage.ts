@@ -2,14 +2,13 @@
 import type { Locker } from "../../core/api/locker.js";
 import { QuorumLocker } from "../../core/api/quorum-locker.js";
 import { formatList } from "../../core/errors/format.js";
-import { adviceText, causesText, startupTextWithRemedy } from "../../core/errors/messages.js";
+import { adviceText, causesText } from "../../core/errors/messages.js";
 import {
   availabilityOf,
   conditionOf,
   noQuorumText,
   type Condition,
 } from "../../core/locker/query/condition.js";
-import type { QuorumRule } from "../../core/protocol/quorum.js";
 
 interface Outage {
   readonly hasQuorum: boolean;
@@ -28,11 +27,6 @@ export function conditionsOf(locker: Locker): readonly Condition[] {
   return core.endpoints.map((endpoint) => conditionOf(core, endpoint));
 }
 
-/** What a lock needs of the backends, in the order of {@link conditionsOf}. */
-export function quorumRuleOf(locker: Locker): QuorumRule {
-  return QuorumLocker.coreOf(locker).membership.quorumConfig;
-}
-
 /** Why a request of this locker has just missed its quorum. */
 export function whyNoQuorum(locker: Locker): string {
   return noQuorumText(QuorumLocker.coreOf(locker));
@@ -49,11 +43,6 @@ export function outageOf(locker: Locker, consequence?: string): Outage | undefin
   const headline = hasQuorum
     ? `warning: ${formatList(down)} ${down.length === 1 ? "is" : "are"} unavailable (${counts})`
     : `no quorum (${counts})`;
-  const { size } = core.membership;
-  const listed = core.membership.listedMembers().length;
-  const unlisted = listed < size ? `this command lists only ${listed} of the ${size} members` : "";
-  const startup = down.length === 0 ? core.membership.startupWait() : undefined;
-  const causes = startup === undefined ? causesText(impaired) : startupTextWithRemedy(startup);
-  const parts = [causes, unlisted, consequence, adviceText(impaired)].filter(Boolean);
+  const parts = [causesText(impaired), consequence, adviceText(impaired)].filter(Boolean);
   return { hasQuorum, text: `${headline}: ${parts.join("; ")}` };
 }

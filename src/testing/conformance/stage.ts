@@ -2,6 +2,7 @@
 import type {
   AcquireReply,
   AcquireRequest,
+  BackendIdentity,
   BackendSession,
   Deployment,
   ExtendReply,
@@ -10,6 +11,7 @@ import type {
   Quarantined,
   ReleaseReply,
 } from "../../core/store/backend.js";
+import { listOf, stampOf } from "../../core/protocol/stamp.js";
 import { check, checkSame, codeOf } from "./check.js";
 import { casesWith, type Cases, type ConformanceContext } from "./case.js";
 import { timeLimit, type InTime } from "./time-limit.js";
@@ -122,12 +124,27 @@ export function stageWith(
 
 /** Puts a backend into service, whatever it was before. */
 export async function putInService(context: ConformanceContext, session: BackendSession): Promise<void> {
-  if (context.inService !== undefined) await context.inService(session);
-  else {
-    const before = await answer(context, () => session.status());
-    if (before.kind === "quarantined") await session.endQuarantine(before.identity.incarnation);
-  }
+  const { kind } = await answer(context, () => session.status());
+  if (kind !== "in-service") await stamp(context, session, { skipsQuarantine: true });
   checkSame("the status of a backend that was put into service", (await session.status()).kind, "in-service");
+}
+
+/** Replaces any stamp with that of the context's list. A session with other settings passes its own. */
+export async function stamp(
+  { deployment }: Pick<ConformanceContext, "deployment">,
+  session: BackendSession,
+  { skipsQuarantine }: { readonly skipsQuarantine: boolean },
+): Promise<void> {
+  const { identity } = await session.readStamp({ readOnly: false });
+  const write = {
+    incarnation: identity?.incarnation ?? "",
+    stamp: stampOf(listOf(deployment)),
+    skipsQuarantine,
+  };
+  check(
+    (await session.writeStamp(write)) !== undefined,
+    "a stamp for the current incarnation must be written",
+  );
 }
 
 const MAX_RECONNECT_MS = 10_000;
@@ -158,14 +175,26 @@ export async function answer<T>(
   }
 }
 
-/** Wipes the backend, and returns a session and its quarantine. */
+/** Wipes the backend, and returns a session and the blank backend's identity. */
+export async function blankBackend(
+  context: ConformanceContext,
+  overrides?: Partial<Deployment>,
+): Promise<{ readonly session: BackendSession; readonly identity: BackendIdentity }> {
+  await context.restart?.lost?.();
+  const session = await context.open(overrides);
+  const { kind, identity } = await answer(context, () => session.status());
+  checkSame("the status of an empty backend", kind, "blank");
+  return { session, identity };
+}
+
+/** Wipes and stamps the backend, and returns a session and its quarantine. */
 export async function wipedBackend(
   context: ConformanceContext,
   overrides?: Partial<Deployment>,
 ): Promise<Quarantined & { readonly session: BackendSession }> {
-  await context.restart?.lost?.();
-  const session = await context.open(overrides);
-  return { session, ...(await answer(context, () => quarantineOf(session))) };
+  const { session } = await blankBackend(context, overrides);
+  await stamp(context, session, { skipsQuarantine: false });
+  return { session, ...(await quarantineOf(session)) };
 }
 
 export async function quarantineOf(session: BackendSession): Promise<Quarantined> {

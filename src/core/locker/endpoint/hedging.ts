@@ -1,5 +1,5 @@
 /**
- * Chooses the members that an attempt defers, and times when it asks them. `vote/fan-out.ts` has the rules.
+ * Chooses the backends that an attempt defers, and times when it asks them. `vote/fan-out.ts` has the rules.
  * For short locks on three backends, hedging saves a third of all requests, and the slowest ones.
  *
  * Sources: "thrifty" operation in Paxos (Moraru, Andersen and Kaminsky, 2013), and hedged requests (Dean and
@@ -13,11 +13,11 @@ import { add, difference, has, intersection, NO_ENDPOINTS, type EndpointSet } fr
 export interface Hedged {
   readonly hasWon: boolean;
   readonly ttlMs: number;
-  /** Asks the deferred members, unless the attempt has failed or its lease is over. */
+  /** Asks the deferred backends, unless the attempt has failed or its lease is over. */
   askDeferred(): void;
 }
 
-/** The members that an attempt has not asked yet. */
+/** The backends that an attempt has not asked yet. */
 export interface Deferral {
   readonly deferred: EndpointSet;
   /** Cleared once the attempt has asked them or is over, so that it can be garbage-collected. */
@@ -25,12 +25,12 @@ export interface Deferral {
 }
 
 export interface Hedging {
-  /** The members that have a working wait queue, unless it is a costly one. */
+  /** The backends that have a working wait queue, unless it is a costly one. */
   cheapQueues(): EndpointSet;
-  /** True if some members are deferred, among them every costly queue, and none of `queues`. */
+  /** True if some backends are deferred, among them every costly queue, and none of `queues`. */
   leavesOrderTo(queues: EndpointSet, deferred: EndpointSet): boolean;
   /**
-   * Chooses the members that an attempt need not ask yet. Returns undefined if it must ask all of them. A
+   * Chooses the backends that an attempt need not ask yet. Returns undefined if it must ask all of them. A
    * waiter passes the `queues` that it must ask first.
    */
   defer(attempt: Hedged, deadlineMs: number, queues?: EndpointSet): Deferral | undefined;
@@ -39,14 +39,14 @@ export interface Hedging {
 /** With a higher latency than this, all backends are asked, so that the fastest ones form the quorum. */
 const NEAR_MS = 5;
 /**
- * A member is slow if its latency exceeds twice that of the fastest by this much. Smaller differences are
+ * A backend is slow if its latency exceeds twice that of the fastest by this much. Smaller differences are
  * noise.
  */
 const SLOWER_MS = 1;
-/** With this many requests in flight per quorum member, a higher latency may be due to our own load. */
+/** With this many requests in flight per quorum backend, a higher latency may be due to our own load. */
 const BUSY_IN_FLIGHT = 64;
 const MAX_BUSY_MS = 25;
-/** The deferred members are asked after one to two times this delay. */
+/** The deferred backends are asked after one to two times this delay. */
 const HEDGE_DELAY_MS = 10;
 /**
  * A lock that has been won is copied to them after one to two times this delay. Most busy locks end sooner.
@@ -57,23 +57,19 @@ const COPY_DELAY_MS = 100;
  * keep taking and giving back. A shorter lease than this could expire before it gets its turn there.
  */
 const MIN_TTL_TO_COPY_LATER_MS = 5_000;
-/** With a shorter deadline, the deferred members couldn't reply in time. */
+/** With a shorter deadline, the deferred backends couldn't reply in time. */
 const MIN_DEADLINE_MS = 4 * HEDGE_DELAY_MS;
-/** At this interval one attempt asks all members at once, so that a dead member is noticed. */
+/** At this interval one attempt asks all backends at once, so that a dead backend is noticed. */
 const ASK_ALL_INTERVAL_MS = 1_000;
 
 interface HedgingContext {
   readonly resolved: ResolvedOptions;
   readonly endpoints: readonly Endpoint[];
-  /** The configured quorum, which may differ from that of the membership. */
   readonly quorum: number;
   readonly system: System;
 }
 
-export function createHedging(
-  { resolved, endpoints, quorum, system }: HedgingContext,
-  membership: { readonly allVote: boolean; readonly quorum: number },
-): Hedging {
+export function createHedging({ resolved, endpoints, quorum, system }: HedgingContext): Hedging {
   const deferrable = endpoints.length - quorum;
   const costly = setOf(endpoints.filter(hasCostlyQueue));
   const costlyFirst = endpoints.toSorted((a, b) => Number(hasCostlyQueue(b)) - Number(hasCostlyQueue(a)));
@@ -92,7 +88,7 @@ export function createHedging(
     }
   });
 
-  /** For callers without a ticket. The members take turns if none is slow. */
+  /** For callers without a ticket. The backends take turns if none is slow. */
   function chooseShared(): EndpointSet {
     if (deferred !== NO_ENDPOINTS || !areAllVoting()) return deferred;
 
@@ -107,7 +103,7 @@ export function createHedging(
     return (deferred = slowestOf(inTurn));
   }
 
-  /** Waiters don't take turns, so that they meet the holder's lock on the members that they ask. */
+  /** Waiters don't take turns, so that they meet the holder's lock on the backends that they ask. */
   function chooseBeside(queues: EndpointSet): EndpointSet {
     const others = costlyFirst.filter(({ index }) => !has(queues, index));
     if (queues === NO_ENDPOINTS || others.length < deferrable || !areAllVoting()) return NO_ENDPOINTS;
@@ -120,9 +116,8 @@ export function createHedging(
     return fits && chosen !== NO_ENDPOINTS;
   }
 
-  /** The arithmetic here assumes that the endpoint list and its quorum match the membership. */
   function areAllVoting(): boolean {
-    return membership.allVote && membership.quorum === quorum && endpoints.every((each) => each.isVoting());
+    return endpoints.every((each) => each.isVoting());
   }
 
   /**
@@ -136,7 +131,7 @@ export function createHedging(
     const excessMs = (endpoint: Endpoint): number => Math.max(0, msOf(endpoint) - slowMs);
     const chosen = candidates.toSorted((a, b) => excessMs(b) - excessMs(a)).slice(0, deferrable);
 
-    // Slow members wouldn't speed up the vote, and the work for them delays the others.
+    // Slow backends wouldn't speed up the vote, and the work for them delays the others.
     const areAllSlow = chosen.every((each) => excessMs(each) > 0);
     const quorumMs = Math.max(...endpoints.filter((each) => !chosen.includes(each)).map(msOf));
     return quorumMs > (areAllSlow || isBusy() ? MAX_BUSY_MS : NEAR_MS) ? NO_ENDPOINTS : setOf(chosen);

@@ -22,6 +22,8 @@ export function voteReport(
       return { backend, vote: "granted", elapsedMs };
     case "not-owner":
       return { backend, vote: "denied", elapsedMs };
+    case "blank":
+      return { backend, vote: answer.kind, elapsedMs };
     case "quarantined":
       return {
         backend,

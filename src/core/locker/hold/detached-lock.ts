@@ -10,7 +10,6 @@ import { after, elapsedMs } from "../../protocol/time.js";
 import { retryDelayMs } from "../../protocol/backoff.js";
 import type { LockerCore } from "../core.js";
 import { awaitConnections } from "../query/await-connections.js";
-import { peekAt } from "../query/query.js";
 import { shortHash } from "../short-hash.js";
 import type { ReleaseOutcome } from "../lease.js";
 import { anyOf, createInterruption, sleep } from "../time/interruption.js";
@@ -27,7 +26,7 @@ const VERSION = "ql1";
 /** An owner, as `AcquireRequest` describes it, and a key. */
 const PAYLOAD = /^([!-{}~]{1,235}) (.+)$/s;
 /**
- * A member that has lost its data accepts the lock again after the time of one attempt (`mayRestoreLocks`).
+ * A backend that has lost its data accepts the lock again after the time of one attempt (`mayRestoreLocks`).
  */
 const PATIENCE_IN_ATTEMPTS = 1.5;
 
@@ -59,7 +58,7 @@ export function parseDetached(text: unknown): DetachedLock {
 }
 
 /**
- * Puts a lock on every member that responds, and resolves to the outcome of the last confirmation.
+ * Puts a lock on every backend that responds, and resolves to the outcome of the last confirmation.
  *
  * Hedging may have left the lock on A and B only, and nobody will heal it once it is detached. If B then lost
  * its data, B and C would grant the key again.
@@ -81,8 +80,10 @@ export async function confirmEverywhere(
     void outcome.allAnswered().then(() => answered.interrupt());
     await sleep(system, Math.min(deadlineMs / 2, leftMs()), anyOf(answered, closing));
 
-    // Such a member has just restarted, or has voted for a rival that is about to release that vote.
-    const mayAcceptSoon = outcome.votes().some(({ vote }) => vote === "denied" || vote === "quarantined");
+    // Such a backend has just restarted, or has voted for a rival that is about to release that vote.
+    const mayAcceptSoon = outcome
+      .votes()
+      .some(({ vote }) => ["denied", "quarantined", "blank"].includes(vote));
     if (!mayAcceptSoon || leftMs() < 1) return outcome;
     await sleep(system, Math.min(retryDelayMs(tries, resolved.retry, system.random()), leftMs()), closing);
   }
@@ -91,23 +92,9 @@ export async function confirmEverywhere(
 /** See `Locker.releaseDetached`. This may be the first request of its process. */
 export async function releaseDetached(core: LockerCore, lock: DetachedLock): Promise<ReleaseOutcome> {
   await awaitConnections(core, "quorum");
-  await learnMembership(core);
   if (core.closing.interrupted()) throw new ClosedError();
 
   const ttlMs = longestExtensionMs(lock.owner, core.clockBounds.maxValidityMs);
   const locks = createAttemptLocks({ ...lock, ttlMs }, core.endpoints.length);
   return releaseEverywhere(core, locks, core.timeLimitMs(ttlMs));
-}
-
-/** Otherwise the endpoints that aren't members would count, and could turn "released" into "not-owner". */
-async function learnMembership(core: LockerCore): Promise<void> {
-  const isKnown = (): boolean => core.membership.quorumConfig.membership !== undefined;
-  if (isKnown()) return;
-
-  await new Promise((resolve, reject) => {
-    const peeks = core.endpoints.map((endpoint) =>
-      peekAt(core, endpoint).then(() => isKnown() && resolve(undefined)),
-    );
-    Promise.all(peeks).then(resolve, reject);
-  });
 }

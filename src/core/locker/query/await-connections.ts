@@ -24,7 +24,7 @@ export async function awaitConnections(
   wanted: "quorum" | "all",
   signal?: AbortSignal,
 ): Promise<void> {
-  const { endpoints, membership, system } = core;
+  const { endpoints, servers, system } = core;
   const interruption = either(core.closing, signal);
   if (interruption.interrupted()) return;
   for (const endpoint of endpoints) endpoint.connect();
@@ -34,7 +34,7 @@ export async function awaitConnections(
   for (;;) {
     const dialing = endpoints.filter((endpoint) => endpoint.pendingDial() !== undefined);
     const waitedMs = elapsedMs(startedAt, system.now());
-    const hasQuorum = membership.areEnough((endpoint) => endpoint.isConnected);
+    const hasQuorum = servers.areEnough((endpoint) => endpoint.isConnected);
     if (wanted === "quorum" && hasQuorum) graceEndsMs = Math.min(graceEndsMs, waitedMs + GRACE_MS);
     if (dialing.length === 0 || waitedMs >= graceEndsMs || interruption.interrupted()) return;
 

@@ -10,10 +10,9 @@ import type { BackendError, BackendErrorCode } from "../../errors/errors.js";
  * - "unreachable": it doesn't respond.
  * - "refused": it responds, but rejects these options, this user, or all writes.
  * - "quarantined": it may have lost locks, and doesn't vote yet.
- * - "new": it doesn't store the membership, because it was never used, was removed or wiped, or has another
- *   deployment's.
+ * - "blank": it has no stamp, because it is new or has lost its data.
  */
-export type BackendClass = "voting" | "quarantined" | "new" | "refused" | "unreachable" | "duplicate";
+export type BackendClass = "voting" | "quarantined" | "blank" | "refused" | "unreachable" | "duplicate";
 
 export interface Evidence {
   readonly isDuplicate: boolean;
@@ -22,8 +21,7 @@ export interface Evidence {
   /** It answers reads, but a health check or a test lock has shown that it can't grant locks. */
   readonly rejectsWrites: boolean;
   readonly isQuarantined: boolean;
-  /** Its vote counts under the membership that the client follows. */
-  readonly isVoter: boolean;
+  readonly isBlank: boolean;
 }
 
 /** A server that is down alternates between these codes. */
@@ -39,13 +37,13 @@ export function classify({
   fault,
   rejectsWrites,
   isQuarantined,
-  isVoter,
+  isBlank,
 }: Evidence): BackendClass {
   if (isDuplicate) return "duplicate";
   if (isUnreachable(fault?.code)) return "unreachable";
   if (fault !== undefined || rejectsWrites) return "refused";
   if (isQuarantined) return "quarantined";
-  return isVoter ? "voting" : "new";
+  return isBlank ? "blank" : "voting";
 }
 
 export function isUnreachable(code: BackendErrorCode | undefined): boolean {

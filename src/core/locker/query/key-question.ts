@@ -3,24 +3,18 @@
  * allow.
  */
 import type { Holder } from "../../errors/errors.js";
-import {
-  bootstrapPauseMs,
-  isQuarantineBinding,
-  mayHaveJustRestarted,
-  needsBootstrapPause,
-} from "../../protocol/bootstrap-pause.js";
 import { lockVerdict, type LockVerdict } from "../../protocol/lock-verdict.js";
 import { labelOf } from "../../protocol/owner.js";
 import type { Instant } from "../../protocol/time.js";
 import type { PeekReply } from "../../store/backend.js";
 import type { LockerCore } from "../core.js";
-import { NO_ENDPOINTS } from "../endpoint/endpoint-set.js";
 import { Deadline } from "../time/deadline.js";
 import { either, sleep, throwIfInterrupted, within, type Interruption } from "../time/interruption.js";
 import { grantedAt } from "./holders.js";
 import { questionError } from "./question-error.js";
 import type { Asker, QuestionQueue } from "./question-queue.js";
-import { asCounted, sightingsOf, type Reading } from "./read-keys.js";
+import { asCounted } from "./query.js";
+import { sightingsOf, type Reading } from "./read-keys.js";
 
 /** The result of `locker.getHolder`. */
 export interface LockHolder extends Pick<Holder, "heldSince"> {
@@ -37,6 +31,9 @@ export interface LockHolder extends Pick<Holder, "heldSince"> {
   /** Roughly how many milliseconds remain until the lock expires, unless its holder renews it. */
   readonly remainingMs: number;
 }
+
+/** Long enough for another client to finish the stamps that it is writing. */
+const FIRST_USE_MS = 250;
 
 export class KeyQuestion {
   readonly #core: LockerCore;
@@ -82,24 +79,17 @@ export class KeyQuestion {
   }
 
   async #decide(): Promise<LockVerdict> {
-    const { membership, resolved, clockBounds, system } = this.#core;
+    const { servers, system } = this.#core;
     let verdict = await this.#ask();
-    // A new locker only trusts a spare's reply if it knew the deployment when it asked.
-    if (verdict.kind === "unknown" && membership.view.stale !== NO_ENDPOINTS) verdict = await this.#ask();
-    if (verdict.kind !== "unknown" || !this.#statuses()?.some(isEmpty)) return verdict;
+    if (verdict.kind === "unknown" && this.#statuses().some((each) => each?.kind === "blank")) {
+      await sleep(system, FIRST_USE_MS, this.#interruption);
+      verdict = await this.#ask();
+    }
 
-    // Empty servers have no membership, and a question must not bootstrap them. It follows the same rules
-    // instead: if a lease is still valid, its holder repairs the servers during the pause. A bootstrap in
-    // progress finishes by then too.
-    const didLookNew = this.#lookNew();
-    const stores = resolved.backends.map(({ capabilities }) => capabilities);
-    if (didLookNew && !needsBootstrapPause(resolved.deployment.restartGuard, stores)) return { kind: "free" };
-
-    const wasFree = this.#isFreeBesideEmptyServers();
-    await sleep(system, bootstrapPauseMs(resolved.deployment, clockBounds.driftPpm), this.#interruption);
-    verdict = await this.#ask();
-    const isFree = (didLookNew && this.#lookNew()) || (wasFree && this.#isFreeBesideEmptyServers());
-    return verdict.kind === "unknown" && isFree ? { kind: "free" } : verdict;
+    // Clients with another list may hold the key elsewhere.
+    const problem = servers.problem();
+    if (problem !== undefined) throw problem;
+    return verdict;
   }
 
   /** One round of requests. Rejects with `CLOSED` or `ABORTED`. */
@@ -152,60 +142,22 @@ export class KeyQuestion {
   }
 
   #verdict(): LockVerdict {
-    const verdict = lockVerdict(...sightingsOf(this.#core, this.#counted()));
-    // Suppose A is in use, and B and C were bootstrapped as a test. They are a quorum, but not the one that
-    // has the lock.
-    const mayBeHeldElsewhere = verdict.kind === "free" && !this.#core.membership.view.isSplitBrainRuledOut;
-    return mayBeHeldElsewhere ? { kind: "unknown" } : verdict;
+    const { servers, quorum } = this.#core;
+    const seen = sightingsOf(this.#counted());
+    // A question stamps nothing, but no key is held on servers that the first lock would use at once.
+    const areNew = servers.lookNew(this.#statuses()) && seen.every(({ kind }) => kind === "free");
+    return areNew ? { kind: "free" } : lockVerdict(seen, quorum);
   }
 
   #counted(): readonly (Reading | undefined)[] {
     return this.#core.endpoints.map((endpoint) => {
       const reading = this.#readings[endpoint.index];
-      return reading && asCounted(this.#core, endpoint, reading);
+      return reading && asCounted(endpoint, reading);
     });
   }
 
-  /** Undefined unless every backend has replied. */
-  #statuses(): readonly PeekReply[] | undefined {
-    const statuses = this.#readings.flatMap((each) => (each?.kind === "reply" ? [each.reply.status] : []));
-    return statuses.length === this.#readings.length ? statuses : undefined;
-  }
-
-  /**
-   * True if all backends are empty, and a client that bootstrapped them wouldn't have to wait out a
-   * quarantine.
-   */
-  #lookNew(): boolean {
-    const { deployment, backends } = this.#core.resolved;
-    const mustWait = (status: PeekReply, i: number): boolean => {
-      if (status.kind === "in-service" || deployment.restartGuard === "off") return false;
-      const { capabilities } = backends[i] as (typeof backends)[number];
-      return (
-        isQuarantineBinding(deployment.restartGuard, undefined) ||
-        mayHaveJustRestarted(capabilities, status, deployment)
-      );
-    };
-    const hasLock = this.#readings.some(
-      (each) => each?.kind === "reply" && each.reply.record.lock !== undefined,
-    );
-    return (
-      !hasLock && this.#statuses()?.every((status, i) => isEmpty(status) && !mustWait(status, i)) === true
-    );
-  }
-
-  /**
-   * True if all backends have replied, and only an empty one, such as a new spare, could be part of another
-   * deployment.
-   */
-  #isFreeBesideEmptyServers(): boolean {
-    const { endpoints, membership } = this.#core;
-    return (
-      this.#statuses() !== undefined &&
-      membership.problem() === undefined &&
-      !endpoints.some(({ index }) => membership.view.isForeign(index)) &&
-      lockVerdict(...sightingsOf(this.#core, this.#counted())).kind === "free"
-    );
+  #statuses(): readonly (PeekReply | undefined)[] {
+    return this.#readings.map((each) => (each?.kind === "reply" ? each.reply.status : undefined));
   }
 
   #error(hint?: string): Error {
@@ -220,8 +172,4 @@ export class KeyQuestion {
 /** True if no further reply can improve the answer. */
 function isFinal(verdict: LockVerdict): boolean {
   return verdict.kind === "free" || (verdict.kind === "held" && verdict.holder.token !== undefined);
-}
-
-function isEmpty(status: PeekReply): boolean {
-  return status.kind === "unused" || status.identity.membership === undefined;
 }

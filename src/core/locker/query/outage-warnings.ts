@@ -11,21 +11,22 @@ import { quarantineText } from "../report/event-log.js";
 import { noQuorumText, statusOf } from "./condition.js";
 
 export function warnOfOutages(core: LockerCore): void {
-  const { reporter, endpoints } = core;
+  const { reporter } = core;
   const warn = (backend: string, text: string, cause = ""): void => {
     if (reporter.isNews(`${backend} ${cause}`))
       reporter.warn({ code: "BACKEND_NOT_VOTING", message: `${backend} ${text}`, backend });
   };
   reporter.on("atRisk", () => warnIfQuorumLost(core));
   reporter.on("backendError", ({ backend, error }) => {
+    // Another stamp stops the client, which has a warning or an error of its own.
+    if (error.code === "BACKEND_METADATA_MISMATCH") return;
     // A server that is full may also die, or the other way round.
     const cause = needsOperator(error.code) ? error.code : "";
     warn(backend, `is not voting: ${withRemedy(messageWithoutBackend(error), [error])}`, cause);
   });
   reporter.on("backendQuarantined", (event) => {
-    const quarantine = endpoints.find(({ backend }) => backend.name === event.backend)?.quarantine;
-    const hasOwnWarning = event.cause === "eviction" || quarantine?.isStartup === true;
-    if (!hasOwnWarning) warn(event.backend, quarantineText(event));
+    // Evictions have a warning of their own.
+    if (event.cause !== "eviction") warn(event.backend, quarantineText(event));
   });
 }
 
@@ -34,10 +35,10 @@ export function warnOfOutages(core: LockerCore): void {
  * B's fault may arrive just before the reply that shows that A is back.
  */
 export function warnIfQuorumLost(core: LockerCore): void {
-  const { membership, reporter } = core;
-  const hasStarted = !membership.mayBootstrap && membership.startupWait() === undefined;
+  const { servers, reporter } = core;
+  if (!servers.hasStarted || servers.isRefused) return;
   const mayVote = (each: Endpoint): boolean =>
     !["faulty", "quarantined"].includes(statusOf(core, each).state);
-  if (hasStarted && !membership.areEnough(mayVote) && reporter.isNews("quorum"))
+  if (!servers.areEnough(mayVote) && reporter.isNews("quorum"))
     reporter.warn({ code: "QUORUM_LOST", message: `locking has stopped: ${noQuorumText(core)}` });
 }

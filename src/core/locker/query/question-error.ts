@@ -5,12 +5,10 @@ import {
   type QuorumLockError,
   type VoteReport,
 } from "../../errors/errors.js";
-import { SKIP_STARTUP_WAIT } from "../../errors/remedies.js";
 import { elapsedMs, type Instant } from "../../protocol/time.js";
 import type { LockerCore } from "../core.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
 import { voteReport } from "../endpoint/vote-report.js";
-import { mismatchAmong } from "../membership/problems.js";
 import type { Reading } from "./read-keys.js";
 
 interface FailedQuestion {
@@ -24,7 +22,7 @@ const NOT_STARTED = "a quarantine only starts with the next attempt to lock";
 
 /** `readings` has one entry per endpoint. */
 export function questionError(
-  { endpoints, membership, system }: LockerCore,
+  { endpoints, servers, system }: LockerCore,
   readings: readonly (Reading | undefined)[],
   { key, startedAt, hint }: FailedQuestion,
 ): QuorumLockError {
@@ -33,23 +31,18 @@ export function questionError(
   const data = { key, votes, attempts: 1, waitedMs, retryAfterMs: undefined };
   if (hint !== undefined) return new NoQuorumError(data, hint);
 
-  const problem = membership.problem() ?? mismatchAmong(votes, membership.quorum);
-  if (problem !== undefined) return problem;
-
-  const haveEnoughReplied = membership.areEnough(({ index }) => readings[index]?.kind === "reply");
-  if (!haveEnoughReplied || votes.every(({ vote }) => vote !== "quarantined"))
-    return new NoQuorumError(data, membership.hint() ?? membership.listMismatch());
+  const haveEnoughReplied = servers.areEnough(({ index }) => readings[index]?.kind === "reply");
+  if (!haveEnoughReplied || votes.every(({ vote }) => vote !== "quarantined" && vote !== "blank"))
+    return new NoQuorumError(data);
 
   const waitsMs = readings.map(quarantineLeftMs);
   const retryAfterMs = waitsMs
     .filter(Number.isFinite)
     .sort((a, b) => a - b)
-    .find((limitMs) => membership.areEnough(({ index }) => (waitsMs[index] ?? Infinity) <= limitMs));
-  const hints = [readings.some(hasYetToStart) && NOT_STARTED, membership.mayBootstrap && SKIP_STARTUP_WAIT];
+    .find((limitMs) => servers.areEnough(({ index }) => (waitsMs[index] ?? Infinity) <= limitMs));
   return new QuarantinedError(
     { ...data, retryAfterMs },
-    hints.filter(Boolean).join("; ") || undefined,
-    membership.startupWait(),
+    readings.some(hasYetToStart) ? NOT_STARTED : undefined,
   );
 }
 
@@ -59,7 +52,7 @@ function voteOf(endpoint: Endpoint, reading: Reading | undefined, elapsedMs: num
   const { status, record } = reading.reply;
   if (status.kind === "quarantined") return voteReport(endpoint, status, elapsedMs);
   const backend = endpoint.backend.name;
-  if (status.kind === "unused") return { backend, vote: "quarantined", elapsedMs };
+  if (status.kind === "blank") return { backend, vote: "blank", elapsedMs };
   if (record.lock === undefined) return { backend, vote: "free", elapsedMs };
   return { backend, vote: "held", elapsedMs, remainingMs: record.lock.remainingMs };
 }
@@ -74,5 +67,5 @@ function quarantineLeftMs(reading: Reading | undefined): number {
 function hasYetToStart(reading: Reading | undefined): boolean {
   if (reading?.kind !== "reply") return false;
   const { status } = reading.reply;
-  return status.kind === "unused" || (status.kind === "quarantined" && status.hasNotStarted === true);
+  return status.kind === "blank" || (status.kind === "quarantined" && status.hasNotStarted === true);
 }

@@ -3,7 +3,6 @@
  * trusted.
  */
 import type { KeySighting } from "../../protocol/key-status.js";
-import type { QuorumRule } from "../../protocol/quorum.js";
 import type { KeyRecord, PeekReply } from "../../store/backend.js";
 import type { LockerCore } from "../core.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
@@ -33,7 +32,6 @@ export async function readKeys(
   // The status is read last. Suppose A said that it is in service, and then lost its data before the key was
   // read. A key that is held would look free, on a server that seems to have lost nothing.
   const status = silenceAmong(records) ?? (await peekAt(core, endpoint));
-  if (status.kind === "fault") core.membership.failed(endpoint, status.error);
 
   const readings = records.map((record): Reading => {
     if (status.kind === "fault") return status;
@@ -51,33 +49,11 @@ function silenceAmong(records: readonly Answer<KeyRecord>[]): Answer<never> | un
   return silences.length === records.length ? silences[0] : undefined;
 }
 
-/**
- * Turns the reading of a duplicate, or of a member that lacks our membership, into a fault. A spare's reading
- * stands, because spares store locks too. A later reply can change the result, as for `asVotes`. @internal
- */
-export function asCounted({ membership }: LockerCore, endpoint: Endpoint, reading: Reading): Reading {
-  if (reading.kind === "fault" || reading.reply.status.kind === "unused" || membership.isSpare(endpoint))
-    return reading;
-  const error = membership.refusalOf(endpoint, reading.reply.status);
-  return error === undefined ? reading : { kind: "fault", error };
-}
-
-/**
- * The arguments of `keyStatus`, from one counted reading per endpoint. Undefined stands for a missing reply.
- * @internal
- */
-export function sightingsOf(
-  { endpoints, membership }: LockerCore,
-  readings: readonly (Reading | undefined)[],
-): [seen: readonly KeySighting[], rule: QuorumRule] {
-  const seen = readings.map((each) =>
+/** The argument of `keyStatus`, from one counted reading per endpoint, if it has arrived. @internal */
+export function sightingsOf(readings: readonly (Reading | undefined)[]): readonly KeySighting[] {
+  return readings.map((each) =>
     each?.kind === "reply" ? sightingOf(each.reply.record, each.reply.status.kind !== "in-service") : SILENT,
   );
-  const members = membership.listedMembers();
-  // Members that this locker doesn't list may hold the lock too, so they count as silent.
-  const unlisted = Array.from({ length: Math.max(0, membership.size - members.length) }, () => SILENT);
-  const rule = { ...membership.quorumConfig, isSpare: endpoints.map((each) => !members.includes(each)) };
-  return [[...seen, ...unlisted], rule];
 }
 
 const SILENT: KeySighting = { kind: "fault" };

@@ -64,16 +64,6 @@ export interface LockerEvents {
     readonly remainingMs: number;
     readonly cause?: "eviction";
   };
-  /** This locker has bootstrapped a backend of a new deployment. */
-  readonly backendBootstrapped: { readonly backend: string };
-  /** The locker has switched to a new membership, usually after `quorum-lock change-servers`. */
-  readonly serversChanged: {
-    /** The number of members. */
-    readonly count: number;
-    readonly quorum: number;
-    /** Increases with each step of a reconfiguration. */
-    readonly version: number;
-  };
   /**
    * Something needs attention. Without a listener for this event or a logger, a warning goes to
    * `process.emitWarning`.
@@ -85,6 +75,8 @@ export interface LockerEvents {
 export interface Reports extends LockerEvents {
   /** A backend's reply counts as a vote again, after a fault or a quarantine that was reported. */
   readonly backendVoting: { readonly backend: string };
+  /** This locker has stamped a blank backend. */
+  readonly backendStamped: { readonly backend: string };
   /** An operator has force-released a lock. */
   readonly forceReleased: {
     readonly key: string;

@@ -3,15 +3,13 @@ import { isAfterEviction } from "../../protocol/metadata.js";
 
 /**
  * - "voting": it responded to the last request, and votes.
- * - "spare": it responded, and isn't a member. It stores locks, which only count towards the majority of the
- *   list.
  * - "quarantined": it responded, but may have lost its data and doesn't vote yet.
- * - "faulty": it is unreachable or rejects locks, it belongs to another deployment, or it is the same server
+ * - "faulty": it is unreachable or rejects locks, it has another list's stamp, or it is the same server
  *   as another backend.
  * - "unknown": this locker hasn't seen it vote yet, has been waiting for its reply for seconds, or last saw a
  *   fault or quarantine that may have ended since.
  */
-export type BackendState = "voting" | "spare" | "quarantined" | "faulty" | "unknown";
+export type BackendState = "voting" | "quarantined" | "faulty" | "unknown";
 
 /** The status of one backend, based on its latest responses. */
 export interface BackendStatus {
@@ -23,12 +21,10 @@ export interface BackendStatus {
   readonly latencyMs: number | undefined;
 }
 
-/** The membership, as far as the locker knows. */
+/** How many backends the locker lists, and how many of them a lock needs. */
 export interface ServersStatus {
   readonly count: number;
   readonly quorum: number;
-  /** Increases with each step of a reconfiguration. */
-  readonly version: number;
 }
 
 /** The `cause` of a quarantine, for a status, a vote or an event. @internal */

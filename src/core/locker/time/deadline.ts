@@ -1,5 +1,12 @@
 /** A time limit that allows for a stall of this process, and that its owner may postpone. */
-import { after, elapsedMs, type Instant, type System, type Timer } from "../../protocol/time.js";
+import {
+  after,
+  elapsedMs,
+  type Instant,
+  type System,
+  type Timer,
+  type TimerPurpose,
+} from "../../protocol/time.js";
 
 /** Node runs timers before it reads sockets. One more timer of this length lets it read what has arrived. */
 export const READ_MS = 1;
@@ -11,6 +18,8 @@ export interface DeadlineOptions {
   readonly deadlineMs: number;
   /** Asked whenever the deadline is reached. A result of 1 or more postpones it by that many milliseconds. */
   readonly moreMs?: (() => number) | undefined;
+  /** Default "work". */
+  readonly purpose?: TimerPurpose;
 }
 
 /**
@@ -21,16 +30,22 @@ export class Deadline {
   readonly #system: System;
   readonly #moreMs: DeadlineOptions["moreMs"];
   readonly #onOver: () => void;
+  readonly #purpose: TimerPurpose;
   #dueAt: Instant;
   #timer: Timer;
   #isCancelled = false;
 
-  constructor(system: System, { since, deadlineMs, moreMs }: DeadlineOptions, onOver: () => void) {
+  constructor(
+    system: System,
+    { since, deadlineMs, moreMs, purpose = "work" }: DeadlineOptions,
+    onOver: () => void,
+  ) {
     this.#system = system;
     this.#moreMs = moreMs;
     this.#onOver = onOver;
+    this.#purpose = purpose;
     this.#dueAt = after(since, deadlineMs);
-    this.#timer = system.startTimer("work", deadlineMs, () => this.#onTimer());
+    this.#timer = system.startTimer(this.#purpose, deadlineMs, () => this.#onTimer());
   }
 
   /** Negative until the deadline has passed. */
@@ -45,7 +60,8 @@ export class Deadline {
 
   #onTimer(): void {
     const wasStalled = this.overrunMs > MIN_STALL_MS;
-    if (wasStalled) this.#timer = this.#system.startTimer("work", READ_MS, () => this.#endOrPostpone());
+    if (wasStalled)
+      this.#timer = this.#system.startTimer(this.#purpose, READ_MS, () => this.#endOrPostpone());
     else this.#endOrPostpone();
   }
 
@@ -55,6 +71,6 @@ export class Deadline {
     if (moreMs < 1) return this.#onOver();
 
     this.#dueAt = after(this.#system.now(), moreMs);
-    this.#timer = this.#system.startTimer("work", moreMs, () => this.#onTimer());
+    this.#timer = this.#system.startTimer(this.#purpose, moreMs, () => this.#onTimer());
   }
 }

@@ -2,11 +2,10 @@
  * One attempt to lock a key. It sends an acquire to the backends, counts their replies (`protocol/tally.ts`),
  * raises the counters of those that granted less than the token, and settles as soon as the verdict is known.
  *
- * The terms, such as fence, spare and long lock, are in the glossary of `docs/internals/architecture.md`.
+ * The terms, such as fence and long lock, are in the glossary of `docs/internals/architecture.md`.
  *
- * `fan-out.ts` decides whom to ask, and when a waiter must leave the key to another. `split-brain-check.ts`
- * can delay or forbid a win, and `straggler-wait.ts` can delay a loss or concede early. After a loss, the
- * votes are released (`attempt-locks.ts`), and `recovery.ts` prepares the servers for the next attempt.
+ * `fan-out.ts` decides whom to ask, and when a waiter must leave the key to another. `straggler-wait.ts`
+ * can delay a loss or concede early. After a loss, the votes are released (`attempt-locks.ts`).
  */
 import type { AcquireReply, AcquireRequest, BackendSession, Ticket, Caller } from "../../store/backend.js";
 import {
@@ -19,20 +18,16 @@ import {
   startTally,
   toRelease,
   verdict,
-  votesStillCount,
-  withStanding,
   type RaiseVote,
   type Tally,
 } from "../../protocol/tally.js";
 import { voteWindowMs } from "../../protocol/deadlines.js";
 import { longTtlMark } from "../../protocol/owner.js";
-import { backendsNeeded } from "../../protocol/quorum.js";
 import { after, elapsedMs, type Instant } from "../../protocol/time.js";
 import { trustedTtlMs, validityMs } from "../../protocol/validity.js";
 import { BackendError } from "../../errors/errors.js";
-import type { Endpoint, EndpointRequest } from "../endpoint/endpoint.js";
+import { duplicateFault, type Endpoint, type EndpointRequest } from "../endpoint/endpoint.js";
 import type { LockerCore } from "../core.js";
-import type { QuorumConfig } from "../membership/view.js";
 import { add, difference, has, NO_ENDPOINTS, type EndpointSet } from "../endpoint/endpoint-set.js";
 import { Deadline } from "../time/deadline.js";
 import { Answers } from "./answers.js";
@@ -45,8 +40,6 @@ import {
 } from "./attempt-locks.js";
 import { AttemptFanOut, type Approach } from "./fan-out.js";
 import { wasTooLate, type AttemptOutcome, type WonAttempt } from "./outcome.js";
-import { startRecovery } from "./recovery.js";
-import { SplitBrainCheck } from "./split-brain-check.js";
 import { StragglerWait, type Undecided } from "./straggler-wait.js";
 
 export interface AttemptRequest {
@@ -85,20 +78,14 @@ export interface AttemptRequest {
  * An attempt leaves "voting" exactly once, and that settles its outcome. Replies keep arriving in every
  * phase.
  *
- * - voting → won: a quorum stores the token in time, and the split-brain check agrees. Later grants join the
+ * - voting → won: a quorum stores the token in time, and the client hasn't stopped. Later grants join the
  *   lease.
- * - voting → lost: a quorum is out of reach, the deadline has passed, the attempt concedes to a rival, or it
- *   must be retried because the membership has changed or was repaired. All grants, including later ones, are
- *   released.
+ * - voting → lost: a quorum is out of reach, the deadline has passed, the attempt concedes to a rival, or the
+ *   client has stopped. All grants, including later ones, are released.
  * - voting → canceled: the caller has aborted, or the locker is closing. This is like "lost", but the caller
  *   also gives up its place in the wait queues.
  */
 type Phase = "voting" | "won" | "lost" | "canceled";
-
-/**
- * An "outdated" attempt relied on a membership that has since changed or been repaired. It counts as lost.
- */
-type Failure = "lost" | "outdated" | "canceled";
 
 /** Starts as soon as it is constructed. Each attempt has its own owner and its own proposal for the token. */
 export class RunningAttempt implements Caller, Undecided, EndpointRequest<AcquireReply> {
@@ -113,7 +100,6 @@ export class RunningAttempt implements Caller, Undecided, EndpointRequest<Acquir
   readonly #validUntil: Instant;
   readonly #answers: Answers<AcquireReply>;
   readonly #fanOut: AttemptFanOut;
-  readonly #splitBrainCheck: SplitBrainCheck;
   readonly #stragglerWait: StragglerWait;
   /** The latest acquire to each endpoint. */
   readonly #acquires: Promise<unknown>[] = [];
@@ -124,15 +110,13 @@ export class RunningAttempt implements Caller, Undecided, EndpointRequest<Acquir
   #hasMetRival = false;
   #hasAskedTwice = false;
   #phase: Phase = "voting";
-  /** The membership and quorum under which this attempt counts its votes. */
-  #quorumConfig: QuorumConfig;
   #tally: Tally;
   #resolve: ((outcome: AttemptOutcome) => void) | undefined;
   readonly #deadline: Deadline;
   #replyCount = 0;
 
   constructor(core: LockerCore, request: AttemptRequest) {
-    const { endpoints, system, membership } = core;
+    const { endpoints, system, quorum } = core;
     const { key, ticket, ownerSuffix } = request;
     const owner =
       system.newOwner() + longTtlMark(request.ttlMs, core.clockBounds.maxValidityMs) + ownerSuffix;
@@ -145,14 +129,12 @@ export class RunningAttempt implements Caller, Undecided, EndpointRequest<Acquir
     this.#acquire = { key, owner, ttlMs, proposal, ticket };
     this.#locks = createAttemptLocks({ key, owner, ttlMs }, endpoints.length);
     this.#startedAt = system.now();
-    this.#quorumConfig = membership.quorumConfig;
 
     this.#fanOut = new AttemptFanOut(core, this.#locks, this, this.#startedAt);
     this.#fanOut.start(request.approach, request.deadlineMs);
 
     // The rest of the setup overlaps with the round trip. No reply can arrive before the constructor returns.
     this.#answers = new Answers(core, this.#startedAt);
-    this.#splitBrainCheck = new SplitBrainCheck(core, this.#locks, this, this.#fanOut);
     this.#stragglerWait = new StragglerWait(core, after(this.#startedAt, request.waitLeftMs), this);
 
     const wholeMs = validityMs(ttlMs, core.clockBounds);
@@ -161,7 +143,7 @@ export class RunningAttempt implements Caller, Undecided, EndpointRequest<Acquir
       this.#startedAt,
       Math.min(wholeMs, voteWindowMs(core.maxAttemptMs, request.lateVoteMs)),
     );
-    this.#tally = startTally(this.#quorumConfig, winBefore);
+    this.#tally = startTally(endpoints.length, quorum, winBefore);
 
     this.outcome = new Promise<AttemptOutcome>((resolve) => {
       this.#resolve = resolve;
@@ -183,7 +165,7 @@ export class RunningAttempt implements Caller, Undecided, EndpointRequest<Acquir
   }
 
   /**
-   * A grant is still welcome after the win, but a slow member's queue must not grow while the others run
+   * A grant is still welcome after the win, but a slow backend's queue must not grow while the others run
    * ahead.
    */
   hasGivenUp(): boolean {
@@ -217,32 +199,24 @@ export class RunningAttempt implements Caller, Undecided, EndpointRequest<Acquir
 
   // Counting replies
 
-  onReply(answer: AcquireReply, endpoint: Endpoint): void {
-    const { membership, system } = this.#core;
+  onReply(reply: AcquireReply, endpoint: Endpoint): void {
+    const { quorum, system } = this.#core;
     const locks = this.#locks;
-    const { membership: countedUnder } = this.#quorumConfig;
 
-    const whyNoVote = membership.handleReply(endpoint, this.#startedAt, answer);
-    // A spare has no vote among the members, but its reply counts towards the majority of the list.
-    const isSpare = membership.isSpare(endpoint);
-    const doubt = this.#doubtAbout(answer, endpoint);
-    const refusal = (isSpare ? undefined : whyNoVote) ?? doubt;
+    const doubt = this.#doubtAbout(reply, endpoint);
+    const refusal = duplicateFault(endpoint) ?? doubt;
     if (doubt !== undefined) this.#doubted = add(this.#doubted, endpoint.index);
-    else if (answer.kind === "held") this.#hasMetRival = true;
-    this.#tally = withStanding(this.#tally, endpoint.index, isSpare);
+    else if (reply.kind === "held") this.#hasMetRival = true;
 
     const now = system.now();
-    if (++this.#replyCount === backendsNeeded(this.#tally.rule)) this.#request.onAnswered?.(now);
-    const reply = this.#splitBrainCheck.record(answer, endpoint, now);
+    if (++this.#replyCount === quorum) this.#request.onAnswered?.(now);
     this.#answers.record(endpoint, refusal ?? reply, now);
-    if (membership.quorumConfig !== this.#quorumConfig) this.#onQuorumConfigChange(membership.quorumConfig);
 
     if (reply.kind === "granted" && locks.stage !== "live") return this.#release(endpoint);
     // The caller's request to leave may have overtaken this acquire. A freed key would then be reserved for
     // nobody.
     if (reply.kind === "held" && this.#phase === "canceled") this.#request.onHeldLate?.(endpoint);
     if (reply.kind === "held" && this.#phase === "won") {
-      this.#splitBrainCheck.onHeldLate(answer, endpoint, countedUnder);
       this.#request.onHeldLate?.(endpoint);
       if (this.#fanOut.asksAgain(endpoint)) return;
     }
@@ -262,15 +236,8 @@ export class RunningAttempt implements Caller, Undecided, EndpointRequest<Acquir
     return new BackendError("BACKEND_TIMEOUT", { backend: endpoint.backend.name, detail });
   }
 
-  #onQuorumConfigChange(next: QuorumConfig): void {
-    const before = this.#quorumConfig;
-    this.#quorumConfig = next;
-    if (this.#phase === "voting" && !votesStillCount(this.#tally, before, next)) this.startOver();
-  }
-
   onFault(fault: BackendError, endpoint: Endpoint): void {
-    const { membership, system } = this.#core;
-    membership.failed(endpoint, fault);
+    const { system } = this.#core;
     const locks = this.#locks;
     // An acquire that had no effect needs no release, unless an extension may have created the lock in the
     // meantime.
@@ -368,11 +335,9 @@ export class RunningAttempt implements Caller, Undecided, EndpointRequest<Acquir
         if (this.#stragglerWait.mustYield(tally, now)) this.#lose();
         return;
       case "won":
-        // A quorum is not yet a win: another deployment may hold the key on a member outside it.
-        if (!this.#splitBrainCheck.delaysWin(tally, this.#startedAt, now)) this.#conclude();
-        return;
+        return this.#conclude();
       case "lost":
-        if (!this.#stragglerWait.awaitsRest(tally, this.#answers.all, now)) this.#lose();
+        if (!this.#stragglerWait.awaitsRest(tally, now)) this.#lose();
     }
   }
 
@@ -397,10 +362,7 @@ export class RunningAttempt implements Caller, Undecided, EndpointRequest<Acquir
   }
 
   #mayWin(): boolean {
-    const { membership, system } = this.#core;
-    return (
-      this.#splitBrainCheck.allowsWin(system.now()) && membership.problem() === undefined && this.#isSound()
-    );
+    return this.#core.servers.problem() === undefined && this.#isSound();
   }
 
   /**
@@ -411,8 +373,8 @@ export class RunningAttempt implements Caller, Undecided, EndpointRequest<Acquir
     return this.#core.reporter.isSound(this.#locks.key, {
       token: this.#tally.token ?? 0n,
       fence: highestConfirmedFence(this.#tally),
-      quorum: this.#tally.rule.quorum,
-      size: this.#quorumConfig.size,
+      quorum: this.#tally.quorum,
+      size: this.#core.endpoints.length,
       sentAt: this.#startedAt,
       ttlMs: this.#acquire.ttlMs,
       validUntil: this.#validUntil,
@@ -444,20 +406,14 @@ export class RunningAttempt implements Caller, Undecided, EndpointRequest<Acquir
     this.#lose("canceled");
   }
 
-  startOver(): void {
-    this.#lose("outdated");
-  }
-
-  #lose(failure: Failure = "lost"): void {
+  #lose(failure: "lost" | "canceled" = "lost"): void {
     if (this.#phase !== "voting") return;
     const isCanceled = failure === "canceled";
-    this.#phase = isCanceled ? "canceled" : "lost";
+    this.#phase = failure;
 
     const [tally, answers, locks, startedAt] = [this.#tally, this.#answers.all, this.#locks, this.#startedAt];
     const votes = this.#answers.reports(touched(this.#locks));
     const now = this.#core.system.now();
-    const hasQuorumChanged = this.#quorumConfig.quorum !== tally.rule.quorum;
-    const isOutdated = failure === "outdated" || hasQuorumChanged || this.#splitBrainCheck.hasOutdatedReplies;
 
     locks.stage = "released";
     locks.mayPassForHolder = !this.#hasMetRival;
@@ -469,8 +425,6 @@ export class RunningAttempt implements Caller, Undecided, EndpointRequest<Acquir
       const endpoint = this.#core.endpoints[index] as Endpoint;
       if (has(mayBeLocked, index)) this.#release(endpoint, has(queues, index) ? ticket : undefined);
     }
-    const releases = (locks.releases ??= []);
-    const { problem, recovery } = startRecovery(this.#core, { isCanceled, isOutdated, startedAt, releases });
 
     this.#finish({
       kind: "lost",
@@ -482,8 +436,6 @@ export class RunningAttempt implements Caller, Undecided, EndpointRequest<Acquir
       overrunMs: this.#deadline.overrunMs,
       mayHaveGranted: ({ index }) => mayHaveGranted(answers[index]),
       released: () => this.#awaitReleases(),
-      problem,
-      recovery,
     });
   }
 
@@ -506,7 +458,7 @@ export class RunningAttempt implements Caller, Undecided, EndpointRequest<Acquir
 
   /** See `LostAttempt.released`. */
   #awaitReleases(): Promise<void> {
-    const { endpoints, membership } = this.#core;
+    const { endpoints, servers } = this.#core;
     const free = new Set<Endpoint>();
     return new Promise((resolve) => {
       const awaitEndpoint = async (endpoint: Endpoint): Promise<void> => {
@@ -514,7 +466,7 @@ export class RunningAttempt implements Caller, Undecided, EndpointRequest<Acquir
         await this.#acquires[endpoint.index]?.catch(() => undefined);
         await this.#locks.releases?.[endpoint.index];
         free.add(endpoint);
-        if (membership.areEnough((each) => free.has(each))) resolve();
+        if (servers.areEnough((each) => free.has(each))) resolve();
       };
       void Promise.all(endpoints.filter((each) => each.isConnected).map(awaitEndpoint)).then(() => resolve());
     });
@@ -534,7 +486,6 @@ export class RunningAttempt implements Caller, Undecided, EndpointRequest<Acquir
   /** Stops every timer that could decide again. */
   #finish(result: AttemptOutcome): void {
     this.#deadline.cancel();
-    this.#splitBrainCheck.stop();
     this.#stragglerWait.stop();
     this.#resolve?.(result);
     this.#resolve = undefined;

@@ -3,22 +3,21 @@ import type { BackendSession, ExtendReply, Caller } from "../../store/backend.js
 import { voteWindowMs } from "../../protocol/deadlines.js";
 import { extensionVerdict, mayHeal, type ExtendVote } from "../../protocol/extension.js";
 import { after, elapsedMs, type Instant } from "../../protocol/time.js";
-import { trustedTtlMs } from "../../protocol/validity.js";
 import { BackendError, type VoteReport } from "../../errors/errors.js";
-import type { Endpoint, EndpointRequest } from "../endpoint/endpoint.js";
+import { duplicateFault, type Endpoint, type EndpointRequest } from "../endpoint/endpoint.js";
+import { voteReport } from "../endpoint/vote-report.js";
 import type { LockerCore } from "../core.js";
-import type { QuorumConfig } from "../membership/view.js";
 import { confirmation, recordConfirmation, releaseDelivery, type AttemptLocks } from "./attempt-locks.js";
 import { Answers } from "./answers.js";
 import { Deadline } from "../time/deadline.js";
-import { add, allEndpoints, has, NO_ENDPOINTS, type EndpointSet } from "../endpoint/endpoint-set.js";
+import { allEndpoints, has, NO_ENDPOINTS, type EndpointSet } from "../endpoint/endpoint-set.js";
 
 /** "over" means that the lease expired or was released during the extension. */
 export interface ExtensionOutcome {
   readonly kind: "extended" | "failed" | "revoked" | "over";
   /** The votes known at the time of the call. It is a function because most extensions have no listener. */
   readonly votes: () => readonly VoteReport[];
-  /** Resolves when the members outside the quorum have answered too, which may be never. */
+  /** Resolves when the backends outside the quorum have answered too, which may be never. */
   readonly allAnswered: () => Promise<void>;
 }
 
@@ -41,6 +40,12 @@ export interface ExtensionRequest {
 
 /** Extends the lease on all listed backends. Resolves as soon as the outcome is known; never rejects. */
 export function extendEverywhere(core: LockerCore, request: ExtensionRequest): Promise<ExtensionOutcome> {
+  if (core.servers.isRefused) {
+    // The next extension may succeed, if the survey finds the other stamp gone.
+    void core.servers.survey();
+    const votes = core.endpoints.map((endpoint) => voteReport(endpoint, endpoint.otherStamp, 0));
+    return Promise.resolve({ kind: "failed", votes: () => votes, allAnswered: () => Promise.resolve() });
+  }
   return new Promise((resolve) => new RunningExtension(core, request, resolve).start());
 }
 
@@ -55,31 +60,20 @@ class RunningExtension implements Caller, EndpointRequest<ExtendReply> {
   readonly #request: ExtensionRequest;
   /** Undefined once the outcome is known. */
   #resolve: ((outcome: ExtensionOutcome) => void) | undefined;
-  /** The membership and quorum under which this extension counts its votes. */
-  #quorumConfig: QuorumConfig;
   readonly #sent: EndpointSet;
-  /** The known spares when the extension began. */
-  readonly #wasSpare: readonly boolean[];
   readonly #answers: Answers<ExtendReply>;
   readonly #votes: (ExtendVote | undefined)[];
-  /**
-   * The endpoints that replied without a member's vote. Their locks only count towards the majority of the
-   * list.
-   */
-  #nonVoters: EndpointSet = NO_ENDPOINTS;
   #deadline: Deadline | undefined;
   #isOverdue = false;
   #onAnswer: (() => void) | undefined;
 
   constructor(core: LockerCore, request: ExtensionRequest, resolve: (outcome: ExtensionOutcome) => void) {
-    const { endpoints, membership } = core;
+    const { endpoints } = core;
     const { locks, ttlMs } = request;
     this.#core = core;
     this.#request = request;
     this.#resolve = resolve;
     this.#sent = allEndpoints(endpoints.length);
-    this.#quorumConfig = membership.quorumConfig;
-    this.#wasSpare = this.#quorumConfig.isSpare;
     this.#answers = new Answers(core, request.sentAt);
     this.#votes = endpoints.map(() => undefined);
     locks.extended = true;
@@ -110,27 +104,11 @@ class RunningExtension implements Caller, EndpointRequest<ExtendReply> {
     return leftMs;
   }
 
-  /** A member outside the quorum gets the whole deadline too. */
+  /** A backend outside the quorum gets the whole deadline too. */
   hasGivenUp(): boolean {
     const { sentAt, deadlineMs, locks } = this.#request;
     if (locks.stage === "released") return true;
     return this.#resolve === undefined && elapsedMs(sentAt, this.#core.system.now()) >= deadlineMs;
-  }
-
-  /**
-   * Recounts the replies under the new membership. A mix of votes under two memberships may be a quorum of
-   * neither. An attempt would start over here, but an extension may not have the time.
-   */
-  #onQuorumConfigChange(): void {
-    const { membership } = this.#core;
-    this.#quorumConfig = membership.quorumConfig;
-
-    for (const endpoint of this.#core.endpoints) {
-      const { index } = endpoint;
-      const answer = this.#answers.all[index];
-      if (answer === undefined || answer instanceof BackendError) continue;
-      if (!membership.isVote(answer.identity)) this.#nonVoters = add(this.#nonVoters, index);
-    }
   }
 
   /**
@@ -141,27 +119,15 @@ class RunningExtension implements Caller, EndpointRequest<ExtendReply> {
   }
 
   send(session: BackendSession, endpoint: Endpoint): Promise<ExtendReply> {
-    const { locks, token, sentAt } = this.#request;
-    const ttlMs = this.#ttlMsOn(endpoint);
+    const { locks, token, ttlMs, sentAt } = this.#request;
     const heal = mayHeal(confirmation(locks, endpoint.index), endpoint.identity?.incarnation, sentAt);
     return session.extend({ key: locks.key, owner: locks.owner, ttlMs, token, mayHeal: heal }, this);
   }
 
-  /**
-   * A spare only keeps a long lock for as long as the lease lasts. During a rollout, a process that doesn't
-   * list the spares may release a detached lock, and they would block its key for up to a day.
-   */
-  #ttlMsOn({ index }: Endpoint): number {
-    const { ttlMs } = this.#request;
-    return this.#wasSpare[index] === true ? trustedTtlMs(ttlMs, this.#core.clockBounds) : ttlMs;
-  }
-
   onReply(reply: ExtendReply, endpoint: Endpoint): void {
-    const { membership, system } = this.#core;
-    const { locks } = this.#request;
-    const whyNoVote = membership.handleReply(endpoint, this.#request.sentAt, reply);
-    if (whyNoVote !== undefined) this.#nonVoters = add(this.#nonVoters, endpoint.index);
-    const refusal = membership.isSpare(endpoint) ? undefined : whyNoVote;
+    const { system } = this.#core;
+    const { locks, ttlMs } = this.#request;
+    const refusal = duplicateFault(endpoint);
 
     const now = system.now();
     this.#answers.record(endpoint, refusal ?? reply, now);
@@ -170,19 +136,17 @@ class RunningExtension implements Caller, EndpointRequest<ExtendReply> {
       // The release may have overtaken this extension, which then put the lock back. So release it again.
       if (locks.stage === "released") void endpoint.deliver(releaseDelivery(system, locks));
       else if (refusal === undefined) {
-        const expiresBy = after(now, this.#ttlMsOn(endpoint));
+        const expiresBy = after(now, ttlMs);
         recordConfirmation(locks, endpoint.index, { expiresBy, incarnation: reply.identity.incarnation });
       }
     }
 
-    if (membership.quorumConfig !== this.#quorumConfig) this.#onQuorumConfigChange();
     this.#count(endpoint, reply.kind, now);
   }
 
   onFault(fault: BackendError, endpoint: Endpoint): void {
-    const { membership, system } = this.#core;
+    const { system } = this.#core;
     const now = system.now();
-    membership.failed(endpoint, fault);
     if (this.#request.locks.stage === "released" && fault.effect === "unknown")
       void endpoint.deliver(releaseDelivery(system, this.#request.locks), { hasFailed: true });
     this.#answers.record(endpoint, fault, now);
@@ -196,24 +160,17 @@ class RunningExtension implements Caller, EndpointRequest<ExtendReply> {
   }
 
   #decide(now: Instant): void {
-    const { endpoints, maxAttemptMs, system } = this.#core;
-    const { size, quorum, listMajority, twins } = this.#quorumConfig;
+    const { endpoints, servers, quorum, maxAttemptMs, system } = this.#core;
     const { sentAt, validUntil, lateVoteMs } = this.#request;
-    const votes = this.#votes;
-    // An endpoint may turn out to be a duplicate or a twin after its vote was counted, and no member may vote
-    // twice.
-    for (const { index, duplicateOf } of endpoints) {
-      if (votes[index] === undefined) continue;
-      if (duplicateOf !== undefined) votes[index] = "fault";
-      if (has(twins, index)) this.#nonVoters = add(this.#nonVoters, index);
-    }
+    if (servers.isRefused) return this.#settle("failed");
 
-    const isSpare = this.#quorumConfig.isSpare.map(
-      (isKnown, index) => isKnown || has(this.#nonVoters, index),
-    );
-    const rule = { quorum, listMajority, isSpare };
+    // An endpoint may turn out to be a duplicate after its vote was counted, and no server may vote twice.
+    const votes = this.#votes;
+    for (const { index, duplicateOf } of endpoints)
+      if (votes[index] !== undefined && duplicateOf !== undefined) votes[index] = "fault";
+
     const confirmBefore = after(sentAt, voteWindowMs(maxAttemptMs, lateVoteMs));
-    const extension = { rule, size, validUntil, confirmBefore, votes };
+    const extension = { quorum, validUntil, confirmBefore, votes };
     let verdict = extensionVerdict(extension, now);
 
     // The lease may have expired while the host was suspended. The clock that notices this is expensive, so

@@ -3,10 +3,10 @@
  * or a caller that gives up, so no safety rule depends on it.
  *
  * 1. **An attempt first asks only a quorum,** if `endpoint/hedging.ts` finds one that is near and healthy. It
- *    asks the deferred members at once if it loses a vote, and a little later if it is still undecided. After
+ *    asks the deferred backends at once if it loses a vote, and a little later if it is still undecided. After
  *    a win, they only get a copy if the lock lasts.
  * 2. **A waiter's quorum includes every cheap wait queue, and no costly one.** On Redis, etcd and memcached,
- *    that keeps etcd out of a busy key's path. If there is no such quorum, the waiter asks all members, and
+ *    that keeps etcd out of a busy key's path. If there is no such quorum, the waiter asks all backends, and
  *    joins every queue. A queue that hadn't seen all tickets would give turns in another order: on three
  *    Redis servers, waits took 30 times as long.
  * 3. **A waiter doesn't go around the queues that have refused it.** Suppose A reserves the key for an older
@@ -41,7 +41,7 @@ import { confirmation, type AttemptLocks } from "./attempt-locks.js";
  * - "quorum": rule 1 alone, for a call that won't join a wait queue.
  * - "newcomer": it will take a ticket if the key is held.
  * - "waiter": it has a ticket.
- * - "all": no member is deferred.
+ * - "all": no backend is deferred.
  */
 export type Approach = "quorum" | "newcomer" | "waiter" | "all";
 
@@ -89,14 +89,14 @@ export class CallFanOut {
 const MAX_HEED_MS = 250;
 /** A short wait must leave time to go around. */
 const HEED_FRACTION = 1 / 4;
-/** The average delay before a deferred member is asked again. */
+/** The average delay before a deferred backend is asked again. */
 const DEFERRED_RETRY_DELAY_MS = 25;
-const FAILED: ReadonlySet<VoteState | undefined> = new Set(["quarantined", "fault", "refused"]);
+const FAILED: ReadonlySet<VoteState | undefined> = new Set(["quarantined", "blank", "fault", "refused"]);
 
 type Attempt = EndpointRequest<AcquireReply> & Omit<Hedged, "askDeferred">;
 
 export class AttemptFanOut implements Hedged {
-  /** When a member was last asked. */
+  /** When a backend was last asked. */
   askedAt: Instant;
   readonly #core: LockerCore;
   readonly #locks: AttemptLocks;
@@ -140,7 +140,7 @@ export class AttemptFanOut implements Hedged {
   }
 
   /**
-   * The first quorum has no vote to spare, so one lost vote means that the deferred members are needed,
+   * The first quorum has no vote to spare, so one lost vote means that the deferred backends are needed,
    * unless rule 3 may apply.
    */
   onVote({ states }: Tally): void {
@@ -187,9 +187,9 @@ export class AttemptFanOut implements Hedged {
   }
 
   /**
-   * For a member that has replied "held" after the win. Returns true if it was deferred, and will be asked
+   * For a backend that has replied "held" after the win. Returns true if it was deferred, and will be asked
    * again. Its lock or reservation belongs to a rival attempt that has lost, and will soon be released.
-   * Without a retry, the lease would be one member short for its whole life.
+   * Without a retry, the lease would be one backend short for its whole life.
    */
   asksAgain(endpoint: Endpoint): boolean {
     const locks = this.#locks;
@@ -214,12 +214,12 @@ function mayRefuse(state: VoteState): boolean {
   return state === "held" || state === "unanswered";
 }
 
-/** True if the queues have all refused, but are no quorum, even with the members that show the same lock. */
-function isUnbacked({ rule, states, votes }: Tally, queues: EndpointSet): boolean {
+/** True if the queues have all refused, but are no quorum, even with the backends that show the same lock. */
+function isUnbacked({ quorum, states, votes }: Tally, queues: EndpointSet): boolean {
   if (queues === NO_ENDPOINTS || states.some((state, i) => has(queues, i) && state !== "held")) return false;
 
   const fences = votes.map((vote) => (vote?.kind === "held" ? vote.holderFence : undefined));
   const queueFences = fences.filter((fence, i) => fence !== undefined && has(queues, i));
   const refuses = fences.map((fence, i) => has(queues, i) || queueFences.includes(fence));
-  return !isEnough(rule, refuses, (each) => each);
+  return !isEnough(quorum, refuses, (each) => each);
 }

@@ -2,7 +2,7 @@
 import { failureReason, type Tally } from "../../protocol/tally.js";
 import { isEnough } from "../../protocol/quorum.js";
 import type { Instant } from "../../protocol/time.js";
-import type { QuorumLockError, VoteReport } from "../../errors/errors.js";
+import type { VoteReport } from "../../errors/errors.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
 import type { EndpointSet } from "../endpoint/endpoint-set.js";
 import type { AttemptLocks } from "./attempt-locks.js";
@@ -55,13 +55,6 @@ export interface LostAttempt {
    * nothing.
    */
   readonly released: () => Promise<unknown>;
-  /** An error that keeps this locker from getting any lock, so that retrying is pointless. */
-  readonly problem: QuorumLockError | undefined;
-  /**
-   * A bootstrap or repair that the attempt has started. More backends can vote once it resolves, so a retry
-   * needs no backoff.
-   */
-  readonly recovery: Promise<unknown> | undefined;
 }
 
 /** True if a quorum has replied, and another owner has the key on some of those backends. */
@@ -74,7 +67,11 @@ export function isRefusal({ tally }: LostAttempt): boolean {
  * True if only the time limit kept an attempt from winning. The first late grant already settles the attempt,
  * so the backends that haven't replied count as granting.
  */
-export function wasTooLate({ rule, winBefore }: Tally, votes: readonly VoteReport[], now: Instant): boolean {
+export function wasTooLate(
+  { quorum, winBefore }: Tally,
+  votes: readonly VoteReport[],
+  now: Instant,
+): boolean {
   if (now < winBefore || !votes.some(({ vote }) => vote === "granted")) return false;
-  return isEnough(rule, votes, ({ vote }) => vote === "granted" || vote === "no-answer");
+  return isEnough(quorum, votes, ({ vote }) => vote === "granted" || vote === "no-answer");
 }

@@ -2,7 +2,6 @@
  * Decides how long an attempt without a quorum waits for the remaining replies. This affects only speed and
  * error messages, not safety.
  */
-import type { AcquireReply } from "../../store/backend.js";
 import {
   failureReason,
   isRefusalUnconfirmed,
@@ -12,7 +11,6 @@ import {
 } from "../../protocol/tally.js";
 import { isEnough } from "../../protocol/quorum.js";
 import { elapsedMs, type Instant, type Timer } from "../../protocol/time.js";
-import { BackendError } from "../../errors/errors.js";
 import type { LockerCore } from "../core.js";
 import { READ_MS } from "../time/deadline.js";
 
@@ -56,7 +54,8 @@ export class StragglerWait {
       if (state === "unanswered") return endpoint.overdueInMs(now, { allowsForDial });
       return mayConfirm(state) ? Infinity : -Infinity;
     });
-    const isOutOfReachIn = (ms: number): boolean => !isEnough(tally.rule, usableForMs, (forMs) => forMs > ms);
+    const isOutOfReachIn = (ms: number): boolean =>
+      !isEnough(tally.quorum, usableForMs, (forMs) => forMs > ms);
     const lateInMs = usableForMs
       .filter((_, i) => states[i] === "unanswered")
       .sort((a, b) => a - b)
@@ -65,30 +64,16 @@ export class StragglerWait {
   }
 
   /** True if an attempt that has lost should still wait for the remaining replies. May start a timer. */
-  awaitsRest(
-    tally: Tally,
-    answers: readonly (AcquireReply | BackendError | undefined)[],
-    now: Instant,
-  ): boolean {
+  awaitsRest(tally: Tally, now: Instant): boolean {
     const { states } = tally;
     if (!states.includes("unanswered")) return false;
     // Suppose A is down, B has refused, and C is slower than B. Giving up now would report a held lock as an
     // outage.
     if (isRefusalUnconfirmed(tally)) return true;
 
-    const mayBeNew = (state: VoteState, i: number): boolean =>
-      state === "unanswered" || state === "quarantined" || isNotAMember(answers[i]);
-    // A bootstrap needs a reply from every endpoint, so giving up now would fail the call instead of starting
-    // one.
-    if (this.#core.membership.mayBootstrap && states.every(mayBeNew)) return true;
-
-    // While this process was idle, the membership may have moved to a spare.
-    const awaitsSpare = states.some((state, i) => state === "unanswered" && tally.rule.isSpare[i] === true);
-    const mayHaveMoved = awaitsSpare && failureReason(tally) === "no-quorum";
-
     // A caller whose wait is over retries after a split vote, but not if the lock is held. It can only
     // distinguish the two by knowing whether it got any votes itself.
-    if (!mayHaveMoved && (!this.#isWaitOver(now) || failureReason(tally) !== "held")) return false;
+    if (!this.#isWaitOver(now) || failureReason(tally) !== "held") return false;
     const missing = this.#core.endpoints.filter(({ index }) => states[index] === "unanswered");
     return this.#waits(Math.max(...missing.map((endpoint) => endpoint.overdueInMs(now))));
   }
@@ -113,8 +98,4 @@ export class StragglerWait {
     });
     return true;
   }
-}
-
-function isNotAMember(answer: AcquireReply | BackendError | undefined): boolean {
-  return answer instanceof BackendError && answer.code === "BACKEND_NOT_A_MEMBER";
 }

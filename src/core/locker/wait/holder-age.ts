@@ -1,5 +1,5 @@
 /** Tells a waiter whether one holder is keeping the key, or the key keeps changing hands. */
-import { isEnough, membersOnly } from "../../protocol/quorum.js";
+import { isEnough } from "../../protocol/quorum.js";
 import type { Tally } from "../../protocol/tally.js";
 import { elapsedMs, type Instant } from "../../protocol/time.js";
 
@@ -10,7 +10,7 @@ export class HolderAge {
   readonly #locks = new Map<number, { readonly fence: bigint; readonly since: Instant }>();
 
   /** Records a lost attempt. Returns how long the locks that refused it have been in place, at least. */
-  observe({ votes, rule }: Tally, now: Instant): number {
+  observe({ votes, quorum }: Tally, now: Instant): number {
     const agesMs = votes.map((vote, index) => {
       if (vote?.kind !== "held") return NO_LOCK;
       const { holderFence: fence } = vote;
@@ -22,11 +22,10 @@ export class HolderAge {
       return 0;
     });
 
-    // Other waiters' attempts come and go on a backend that the holder lacks, so only the oldest quorum of
-    // members counts.
+    // Other waiters' attempts come and go on a backend that the holder lacks, so only the oldest quorum
+    // counts.
     const oldestFirst = agesMs.filter((ageMs) => ageMs !== NO_LOCK).sort((a, b) => b - a);
-    const isAgeOfQuorum = (ageMs: number): boolean =>
-      isEnough(membersOnly(rule), agesMs, (each) => each >= ageMs);
+    const isAgeOfQuorum = (ageMs: number): boolean => isEnough(quorum, agesMs, (each) => each >= ageMs);
     return oldestFirst.find(isAgeOfQuorum) ?? oldestFirst.at(-1) ?? 0;
   }
 }

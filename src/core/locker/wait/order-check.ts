@@ -1,7 +1,7 @@
 /**
  * Notices waiters that only a costly wait queue knows; see rule 4 in `vote/fan-out.ts`.
  *
- * Suppose the members are Redis, etcd and memcached, and one host is cut off from Redis. It waits on etcd,
+ * Suppose the backends are Redis, etcd and memcached, and one host is cut off from Redis. It waits on etcd,
  * while the others pass the key around on Redis and memcached. It would never get a turn, although a majority
  * answers it.
  */
@@ -38,7 +38,7 @@ export class OrderCheck {
     const onRecord = ({ waiting }: KeyRecord): void => {
       if (waiting !== undefined && waiting.since < since) this.#failedUntil = after(now, FALLBACK_MS);
     };
-    // If the backend fails, waiters ask all members anyway.
+    // If the backend fails, waiters ask all backends anyway.
     const ignore = (): void => undefined;
     for (const endpoint of endpoints.filter((each) => hasCostlyQueue(each) && each.isVoting()))
       endpoint.call((session) => session.inspect(key), onRecord, ignore);

@@ -5,11 +5,12 @@
  *
  * So the servers get five seconds to give a clear answer. That time runs beside the wait, from the call's
  * first attempt. It starts over after each refusal during the wait, and after a delay that wasn't the
- * servers' fault: a dial, a bootstrap or a blocked process.
+ * servers' fault: a dial, a survey or a blocked process.
  */
 import type { VoteReport } from "../../errors/errors.js";
+import { isSilence } from "../../errors/messages.js";
 import { retryDelayMs } from "../../protocol/backoff.js";
-import { isEnough, membersOnly } from "../../protocol/quorum.js";
+import { isEnough } from "../../protocol/quorum.js";
 import { failureReason } from "../../protocol/tally.js";
 import { elapsedMs, type Instant } from "../../protocol/time.js";
 import type { LockerCore } from "../core.js";
@@ -23,6 +24,8 @@ import { HolderAge } from "./holder-age.js";
 const MAX_DELAYS = 10;
 /** An attempt that overruns its time limit by this much shows that the process was blocked. */
 const BLOCKED_MS = 250;
+/** They have had the time of a survey already. */
+const RELEASE_WAIT_MS = 5;
 /** Each round leaves fewer rivals, so a few retries are enough. */
 const MAX_SPLITS = 6;
 /** The rival that goes first needs up to one round trip for its random delay, and one for its attempt. */
@@ -32,7 +35,7 @@ export class RetryWindow {
   since: Instant;
   readonly #core: LockerCore;
   readonly #interruption: Interruption;
-  /** The dials, stalls and changes of membership so far. */
+  /** The dials, stalls and surveys so far. */
   #delays = 0;
   #retries = 0;
   #splits = 0;
@@ -67,17 +70,23 @@ export class RetryWindow {
   }
 
   /**
-   * Waits for a bootstrap, a repair or a newer membership. Resolves to true if more backends may be able to
-   * vote now.
+   * Waits for a survey, if the attempt has met blank servers or the client has stopped. Resolves to true if
+   * the next attempt will fare better.
    */
-  async awaitMembership({ recovery }: LostAttempt): Promise<boolean> {
-    if (recovery === undefined || this.#delays >= MAX_DELAYS) return false;
-    const { membership, system } = this.#core;
-    const before = membership.quorumConfig;
-    await within(system, Infinity, this.#interruption, recovery);
+  async awaitSurvey(lost: LostAttempt): Promise<boolean> {
+    const { servers, endpoints, system } = this.#core;
+    const hasStopped = servers.problem() !== undefined;
+    const blank = isRefusal(lost) ? [] : endpoints.filter(({ index }) => lost.votes[index]?.vote === "blank");
+    if ((!hasStopped && blank.length === 0) || this.#delays >= MAX_DELAYS) return false;
+
+    const isStamped = (): boolean => blank.some((each) => each.blank === undefined);
+    await within(system, Infinity, this.#interruption, servers.survey());
+    if (servers.problem() !== undefined || !(hasStopped || isStamped())) return false;
 
     this.#delays++;
-    if (membership.quorumConfig !== before) this.#restart();
+    this.#restart();
+    // If the retry overtook the releases, it would be blocked by this attempt's own locks.
+    await within(system, RELEASE_WAIT_MS, this.#interruption, lost.released());
     return true;
   }
 
@@ -112,11 +121,10 @@ export class RetryWindow {
    */
   async #afterSplitVote({ tally, votes }: LostAttempt): Promise<boolean> {
     const { system } = this.#core;
-    // Rivals would have released their votes by now. If a quorum of the members still has the same locks, the
-    // holder just lacks a backend. A lock on a spare proves nothing: its owner may have given up already,
-    // because this call had the members.
+    // Rivals would have released their votes by now. If a quorum still has the same locks, the holder just
+    // lacks a backend.
     const areSameLocks = (this.#holderAge ??= new HolderAge()).observe(tally, system.now()) > 0;
-    const isHeld = areSameLocks && isEnough(membersOnly(tally.rule), votes, ({ vote }) => vote === "held");
+    const isHeld = areSameLocks && isEnough(tally.quorum, votes, ({ vote }) => vote === "held");
     if (isHeld || ++this.#splits > MAX_SPLITS) return false;
 
     // The rival with the vote of the first backend, by name, goes first. Half a round trip lets the others'
@@ -143,22 +151,18 @@ export function neededDials(core: LockerCore, lost: LostAttempt): readonly Endpo
 }
 
 /** False if so many backends are down, rejecting requests or quarantined that the others can't decide. */
-function mayStillAnswer({ endpoints, membership }: LockerCore, { votes }: LostAttempt): boolean {
-  // New servers are quarantined until all of them have been reached.
-  const areNew = membership.mayBootstrap && votes.some(({ vote }) => vote === "quarantined");
-  const hopeful = endpoints.filter((endpoint) => {
+function mayStillAnswer({ endpoints, servers }: LockerCore, { votes }: LostAttempt): boolean {
+  const isHopeful = (endpoint: Endpoint): boolean => {
     const { vote, code } = votes[endpoint.index] as VoteReport;
-    if (vote !== "fault") return vote !== "quarantined" || areNew;
+    if (vote !== "fault") return vote !== "quarantined";
     if (code === "BACKEND_TIMEOUT" && endpoint.isConnected) return true;
     const lackedConnection = code === "BACKEND_TIMEOUT" || code === "BACKEND_NOT_CONNECTED";
     return (
       lackedConnection && (endpoint.pendingDial() !== undefined || endpoint.connection()?.kind === "open")
     );
-  });
-  if (!membership.areEnough((each) => hopeful.includes(each))) return false;
-
-  // If a quorum has granted in vain, only the others can rule out a second deployment.
-  const hasQuorumGranted = membership.areEnough(({ index }) => votes[index]?.vote === "granted");
-  const needsAll = areNew || (hasQuorumGranted && !membership.view.isSplitBrainRuledOut);
-  return !needsAll || endpoints.every((each) => hopeful.includes(each) || !membership.mayBeMember(each));
+  };
+  // A survey has just failed to stamp the blank servers. Another can only succeed if nothing but slowness was
+  // in its way.
+  const mayBeStamped = endpoints.every(({ fault }) => fault === undefined || isSilence(fault));
+  return servers.areEnough((each) => isHopeful(each) && (each.blank === undefined || mayBeStamped));
 }

@@ -43,7 +43,7 @@ export class WaitQueue {
    * The last key that this locker asked for was held, so the next call brings a ticket to its first attempt.
    */
   lastKeyWasHeld: boolean = false;
-  /** After a loss, a call that doesn't wait asks all members at once. */
+  /** After a loss, a call that doesn't wait asks all backends at once. */
   lastAttemptWasLost: boolean = false;
   readonly system: System;
   readonly endpoints: readonly Endpoint[];
@@ -56,18 +56,13 @@ export class WaitQueue {
   readonly #backends: number;
   #tickets = 0;
   #name: string | undefined;
-  /** Read on every use, because the quorum changes with the membership. */
-  readonly #membership: { readonly backendsNeeded: number };
+  readonly #quorum: number;
 
-  constructor(
-    endpoints: readonly Endpoint[],
-    membership: { readonly backendsNeeded: number },
-    system: System,
-  ) {
+  constructor(endpoints: readonly Endpoint[], quorum: number, system: System) {
     this.system = system;
     this.endpoints = endpoints.filter((endpoint) => endpoint.wakes);
     this.#backends = endpoints.length;
-    this.#membership = membership;
+    this.#quorum = quorum;
   }
 
   /** False if no backend can wake waiters. */
@@ -81,12 +76,11 @@ export class WaitQueue {
    * quickly, and take that vote from the one whose turn it is.
    */
   wakeUpsNeeded(queues: readonly Endpoint[]): number {
-    const { backendsNeeded } = this.#membership;
     const now = this.system.now();
     const responsive = queues.filter((each) => !each.isFailing && each.overdueInMs(now) > 0);
     const withoutWakeUps = this.#backends - queues.length;
-    const neededAnyway = Math.min(Math.max(1, backendsNeeded - withoutWakeUps), queues.length);
-    return Math.max(neededAnyway, Math.min(backendsNeeded, responsive.length));
+    const neededAnyway = Math.min(Math.max(1, this.#quorum - withoutWakeUps), queues.length);
+    return Math.max(neededAnyway, Math.min(this.#quorum, responsive.length));
   }
 
   /** Queues a call that began `waitedMs` ago. Returns undefined if no backend can wake waiters. */

@@ -1,11 +1,10 @@
-/** The parts of a locker that exist before its membership tracker does. */
-import type { ResolvedOptions } from "../../options/locker.js";
-import type { System } from "../../protocol/time.js";
-import type { ClockBounds } from "../../protocol/validity.js";
-import type { Endpoint } from "../endpoint/endpoint.js";
-import type { Reporter } from "../report/reporter.js";
-import type { Drain } from "../time/drain.js";
-import type { InterruptionSource } from "../time/interruption.js";
+/** The parts of a locker that exist before its backends are opened. */
+import type { ResolvedOptions } from "../options/locker.js";
+import type { System } from "../protocol/time.js";
+import type { ClockBounds } from "../protocol/validity.js";
+import type { Reporter } from "./report/reporter.js";
+import type { Drain } from "./time/drain.js";
+import type { InterruptionSource } from "./time/interruption.js";
 
 export interface LockerParts {
   readonly resolved: ResolvedOptions;
@@ -13,7 +12,6 @@ export interface LockerParts {
   /** Fires when the locker stops starting runs and leaders, which is before `closing` or at the same time. */
   readonly draining: InterruptionSource;
   readonly drain: Drain;
-  readonly endpoints: readonly Endpoint[];
   readonly quorum: number;
   readonly clockBounds: ClockBounds;
   /**

@@ -1,0 +1,190 @@
+/**
+ * The servers of one locker, and what their replies have shown: who they are, whether they vote, and whether
+ * this client must stop. Every reply and fault passes through here. `survey.ts` stamps the blank ones.
+ */
+import {
+  DeploymentMismatchError,
+  SameBackendError,
+  type BackendError,
+  type QuorumLockError,
+} from "../../errors/errors.js";
+import { isEnough } from "../../protocol/quorum.js";
+import { areNew, listOf, stampOf, type Stamp } from "../../protocol/stamp.js";
+import { after } from "../../protocol/time.js";
+import type { BackendIdentity, PeekReply } from "../../store/backend.js";
+import { ClockWatch } from "../endpoint/clock-watch.js";
+import {
+  Endpoint,
+  type EndpointContext,
+  type EndpointObserver,
+  type ServerReply,
+} from "../endpoint/endpoint.js";
+import type { RequestKind } from "../endpoint/health.js";
+import type { LockerParts } from "../parts.js";
+import { ServerReports } from "./server-reports.js";
+import { blankServerOf, survey, type Surveyor } from "./survey.js";
+
+export class Servers implements EndpointObserver, Surveyor {
+  readonly endpoints: readonly Endpoint[];
+  /** See `Stamper.remembered`. */
+  remembered: Stamp | undefined;
+  /** True once any server has been seen in service. */
+  hasStarted = false;
+  readonly #parts: LockerParts;
+  readonly #reports: ServerReports;
+  #isSurveyDue: boolean;
+  #surveying: Promise<void> | undefined;
+
+  constructor(parts: LockerParts) {
+    const { resolved, system, reporter } = parts;
+    const clockWatch = new ClockWatch(resolved, system, reporter);
+    this.#parts = parts;
+    this.#reports = new ServerReports(parts);
+    this.endpoints = openAll({ resolved, system, reporter, clockWatch, observer: this });
+    // With one server, the first attempt reads all of them.
+    this.#isSurveyDue = this.endpoints.length > 1;
+  }
+
+  areEnough(counts: (endpoint: Endpoint) => boolean): boolean {
+    return isEnough(this.#parts.quorum, this.endpoints, counts);
+  }
+
+  /**
+   * True while any server has another stamp. This client then stamps, locks and extends nothing, although its
+   * other servers may be a quorum. Suppose A and B have restarted, and a client that lists A, B and D has
+   * stamped them. If it ignored that C still has the stamp of ABC, both lists could go on locking for good.
+   */
+  get isRefused(): boolean {
+    return this.endpoints.some(({ otherStamp }) => otherStamp !== undefined);
+  }
+
+  /** Why this client has stopped locking, going by the latest replies. Undefined if it hasn't. */
+  problem(): QuorumLockError | undefined {
+    for (const { backend, otherStamp, duplicateOf } of this.endpoints) {
+      if (otherStamp !== undefined) return new DeploymentMismatchError(backend.name, { cause: otherStamp });
+      // A duplicate has no vote, so locks would stay safe. But its user would count on redundancy that
+      // doesn't exist.
+      if (duplicateOf !== undefined)
+        return new SameBackendError([duplicateOf.backend.name, backend.name], "the same server");
+    }
+    return undefined;
+  }
+
+  /** True if the servers are all blank, and the first lock won't wait. There is one reply per endpoint. */
+  lookNew(replies: readonly (PeekReply | undefined)[] = this.endpoints.map(({ blank }) => blank)): boolean {
+    const blank = this.endpoints.flatMap((endpoint) => {
+      const reply = replies[endpoint.index];
+      return reply?.kind === "blank" ? [blankServerOf(endpoint, reply)] : [];
+    });
+    if (blank.length < this.endpoints.length) return false;
+    return this.#parts.resolved.deployment.restartGuard === "off" || (!this.remembered && areNew(blank));
+  }
+
+  // Surveys
+
+  /**
+   * Call this with every attempt. The first one may be over before a slow server has been asked, so a survey
+   * reads all of them in the background. A late reply still stops the client.
+   */
+  onAttempt(): void {
+    if (this.#isSurveyDue) void this.survey();
+  }
+
+  /** Reads all servers, and stamps those that this client may. Concurrent callers share one survey. */
+  survey(): Promise<void> {
+    this.#isSurveyDue = false;
+    this.#surveying ??= survey(this.#parts, this).finally(() => (this.#surveying = undefined));
+    return this.#surveying;
+  }
+
+  /**
+   * An operator's survey. It vouches that blank servers are new, or with `force` that the silent ones have no
+   * other stamp.
+   */
+  initialize({ force }: { readonly force: boolean }): Promise<void> {
+    if (force && !this.isRefused) this.remembered ??= stampOf(listOf(this.#parts.resolved.deployment));
+    return survey(this.#parts, this, { isInit: true });
+  }
+
+  // Replies and faults
+
+  onReply(endpoint: Endpoint, reply: ServerReply, request: RequestKind): void {
+    // A session returns the same identity object for as long as the metadata record is unchanged.
+    if (reply.identity !== endpoint.identity) this.#identify(endpoint, reply.identity);
+    this.#recordStatus(endpoint, reply);
+    if (this.remembered === undefined && !this.isRefused) this.remembered = reply.identity?.stamp;
+
+    this.hasStarted ||= endpoint.blank === undefined && endpoint.quarantine === undefined;
+    if (this.hasStarted) this.#reports.onReply(endpoint, reply);
+    // A question changes nothing, and a survey that its own replies started again would never end.
+    if (reply.kind === "blank" && request !== "read") void this.survey();
+  }
+
+  onFault(endpoint: Endpoint, fault: BackendError): void {
+    if (fault.code === "BACKEND_NOT_CONNECTED") this.forget(endpoint);
+    if (fault.code !== "BACKEND_METADATA_MISMATCH") return;
+
+    // A client that has never worked needs no warning, since its call fails with this fault.
+    if (this.remembered !== undefined) this.#reports.onStopped(fault);
+    endpoint.otherStamp = fault;
+    this.remembered = undefined;
+  }
+
+  /**
+   * For a server that doesn't respond. Its address may lead elsewhere by now, or it may have been switched
+   * off, so what it said last must not keep this client stopped.
+   */
+  forget(endpoint: Endpoint): void {
+    endpoint.otherStamp = undefined;
+    if (endpoint.identity !== undefined) this.#identify(endpoint, undefined);
+  }
+
+  /**
+   * Records which server is behind an endpoint, and finds duplicates. If two of three endpoints led to the
+   * same server and both counted, that server would be a quorum on its own.
+   */
+  #identify(endpoint: Endpoint, identity: BackendIdentity | undefined): void {
+    endpoint.identity = identity;
+    for (const each of this.endpoints) {
+      each.duplicateOf = this.endpoints.find(
+        (other) =>
+          other.index < each.index &&
+          other.identity !== undefined &&
+          other.identity.serverId === each.identity?.serverId,
+      );
+    }
+  }
+
+  #recordStatus(endpoint: Endpoint, reply: ServerReply): void {
+    endpoint.blank = reply.kind === "blank" ? reply : undefined;
+    if (reply.kind === "quarantined") {
+      const endsAt = after(this.#parts.system.now(), reply.remainingMs);
+      endpoint.quarantine = { incarnation: reply.identity.incarnation, endsAt };
+    } else if (!this.#mayStillBeQuarantined(endpoint, reply)) {
+      endpoint.quarantine = undefined;
+    }
+  }
+
+  /**
+   * A quarantined server still extends leases, so a successful extension doesn't show that its quarantine is
+   * over.
+   */
+  #mayStillBeQuarantined({ quarantine }: Endpoint, { kind, identity }: ServerReply): boolean {
+    if (quarantine === undefined || (kind !== "extended" && kind !== "recreated")) return false;
+    return quarantine.incarnation === identity.incarnation && this.#parts.system.now() < quarantine.endsAt;
+  }
+}
+
+/** If one backend can't be opened, those before it are closed again. */
+function openAll(context: EndpointContext): readonly Endpoint[] {
+  const endpoints: Endpoint[] = [];
+  try {
+    for (const backend of context.resolved.backends) {
+      endpoints.push(new Endpoint(backend, endpoints.length, context));
+    }
+  } catch (error) {
+    for (const endpoint of endpoints) void endpoint.close();
+    throw error;
+  }
+  return endpoints;
+}

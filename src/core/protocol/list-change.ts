@@ -1,0 +1,102 @@
+/**
+ * When `change-servers` may replace the stamps of one list with those of another.
+ *
+ * It first retires every server that it reaches, and only then stamps the new ones. If it stamped them at
+ * once, a change from ABC to ABD that is interrupted after A would leave B and C to the old list, and let the
+ * new list add D to A.
+ */
+import { isSameList, type List, type Stamp } from "./stamp.js";
+
+/** A server of the new list, or one that is being removed. */
+export interface ChangedServer {
+  /** In the form of {@link List.servers}. */
+  readonly address: string;
+  readonly isRemoved: boolean;
+  readonly hasReplied: boolean;
+  readonly stamp: Stamp | undefined;
+  /** It votes for the new list already. */
+  readonly isOwn: boolean;
+}
+
+/**
+ * - "new-server-silent": a server of the new list hasn't replied.
+ * - "same-id": the old list's clients would take the new stamp for their own.
+ * - "old-list-unknown": no reply tells what the old list is, or whether it can do without a silent server.
+ * - "old-list-survives": the servers that weren't reached are a quorum of `old`.
+ */
+export type ChangeVerdict =
+  | { readonly kind: "ready" | "unchanged" | "new-server-silent" | "old-list-unknown" }
+  | { readonly kind: "same-id" | "old-list-survives"; readonly old: List };
+
+/** With `othersAreStopped`, the operator vouches that no client can reach the old servers that we can't. */
+export function changeVerdict(
+  servers: readonly ChangedServer[],
+  next: List,
+  { othersAreStopped }: { readonly othersAreStopped: boolean },
+): ChangeVerdict {
+  // A silent server may keep an old stamp, and would stop all new clients when it returns.
+  if (servers.some(({ isRemoved, hasReplied }) => !isRemoved && !hasReplied))
+    return { kind: "new-server-silent" };
+
+  const sameId = servers.find((each) => sharesStampWith(next, each))?.stamp;
+  if (sameId !== undefined) return { kind: "same-id", old: sameId };
+
+  const lists = listsOn(servers);
+  if (!othersAreStopped) {
+    if (isOldListUnknown(servers, lists)) return { kind: "old-list-unknown" };
+    const survivor = lists.find((old) => !meetsEveryQuorum(old, servers));
+    if (survivor !== undefined) return { kind: "old-list-survives", old: survivor };
+  }
+
+  const isDone = ({ isRemoved, stamp, isOwn }: ChangedServer): boolean =>
+    stamp === undefined || (isRemoved ? stamp.isRetired : isOwn);
+  return { kind: servers.every(isDone) && servers.some(({ isOwn }) => isOwn) ? "unchanged" : "ready" };
+}
+
+/**
+ * A pinned id doesn't change with the addresses. Suppose ABC and ABD had the same one: both would get votes
+ * from A and B. Lists of one server share no server, so their common id does no harm.
+ */
+function sharesStampWith(next: List, { stamp, isRemoved }: ChangedServer): boolean {
+  if (stamp === undefined || !isSameList(stamp, next) || next.servers.length === 1) return false;
+  return (isRemoved && !stamp.isRetired) || stamp.servers.some((address, i) => address !== next.servers[i]);
+}
+
+/** Retired stamps count too, because an interrupted change may have retired too few servers. */
+export function listsOn(servers: readonly Pick<ChangedServer, "stamp">[]): readonly List[] {
+  return servers.flatMap(({ stamp }) => (stamp === undefined || stamp.servers.length === 0 ? [] : [stamp]));
+}
+
+/** Otherwise a change from ABC to DEF would succeed while A, B and C go on granting locks out of our reach. */
+function isOldListUnknown(servers: readonly ChangedServer[], lists: readonly List[]): boolean {
+  if (lists.length === 0 && !servers.some(({ isRemoved }) => isRemoved)) return true;
+  return servers.some(
+    ({ hasReplied, address }) => !hasReplied && !lists.some((list) => list.servers.includes(address)),
+  );
+}
+
+/**
+ * True if every quorum of `old` includes a server that has replied. One that has lost its stamp, or has the
+ * new one already, is recognized by its address.
+ */
+export function meetsEveryQuorum(old: List, servers: readonly ChangedServer[]): boolean {
+  const reached = servers.filter(
+    ({ hasReplied, stamp, address }) =>
+      hasReplied && ((stamp !== undefined && isSameList(stamp, old)) || old.servers.includes(address)),
+  );
+  return old.servers.length - reached.length < old.quorum;
+}
+
+/** The longest that a lease of any list on these servers can be valid. */
+export function longestValidityMs(servers: readonly ChangedServer[], next: List): number {
+  return Math.max(next.maxValidityMs, ...servers.map(({ stamp }) => stamp?.maxValidityMs ?? 0));
+}
+
+/**
+ * The stamp that retires a server. It keeps what a repeated command needs to know: the old list, or on a
+ * blank server, how long the old leases may last.
+ */
+export function retired(stamp: Stamp | undefined, maxValidityMs: number): Stamp {
+  const list = stamp ?? { id: "none", servers: [], durable: 0, quorum: 0, maxValidityMs };
+  return { ...list, founders: [], isRetired: true };
+}

@@ -1,0 +1,140 @@
+/**
+ * Stamps: how servers refuse clients that have another list of backends.
+ *
+ * Clients with the same list exclude each other, because any two quorums of that list share a server. Clients
+ * with different lists don't: ABC and ABD could lock one key on A and C, and on B and D. So each server
+ * stores a stamp that names one list, and only votes for clients that have this list. A server without a
+ * stamp is blank. It is new, or has lost its data.
+ *
+ * This file decides which blank servers a client may stamp. Only an operator overwrites a stamp
+ * (`list-change.ts`).
+ */
+
+/** What all clients of the same servers must agree on. */
+export interface List {
+  /** A hash of the addresses, or the `listId` option. */
+  readonly id: string;
+  /**
+   * The servers' addresses, sorted. Clients only compare how many there are, because hosts that pin the id
+   * may know the same servers by other names.
+   */
+  readonly servers: readonly string[];
+  /** How many of the servers are durable. */
+  readonly durable: number;
+  readonly quorum: number;
+  /** A client with a smaller value would end a quarantine while another client's lost lock is still in use. */
+  readonly maxValidityMs: number;
+}
+
+export interface Stamp extends List {
+  /**
+   * The incarnations that were blank when the list was first used. They have never voted, so they can't have
+   * lost a lock.
+   */
+  readonly founders: readonly string[];
+  /** `change-servers` has taken the server out of service, so it votes for nobody. */
+  readonly isRetired: boolean;
+}
+
+export function isSameList(a: List, b: List): boolean {
+  return (
+    a.id === b.id &&
+    a.servers.length === b.servers.length &&
+    a.durable === b.durable &&
+    a.quorum === b.quorum &&
+    a.maxValidityMs === b.maxValidityMs
+  );
+}
+
+/** A client's list. Its other rules need `maxValidityMs` too, so its settings keep that apart. */
+export function listOf(settings: {
+  readonly list: Omit<List, "maxValidityMs">;
+  readonly maxValidityMs: number;
+}): List {
+  return { ...settings.list, maxValidityMs: settings.maxValidityMs };
+}
+
+export function stampOf(list: List, founders: readonly string[] = []): Stamp {
+  return { ...list, founders, isRetired: false };
+}
+
+/** What a client has found on one server. "other" is any stamp but its own, including a retired one. */
+export type Sighting =
+  | { readonly kind: "silent" }
+  | { readonly kind: "other" }
+  | { readonly kind: "own"; readonly stamp: Stamp }
+  | BlankSighting;
+
+export interface BlankSighting extends BlankServer {
+  readonly kind: "blank";
+  readonly incarnation: string;
+}
+
+export interface BlankServer {
+  readonly isDurable: boolean;
+  /** It has been running for longer than a quarantine, and shows no sign of having lost data. */
+  readonly isIntact: boolean;
+}
+
+export interface Stamper {
+  readonly list: List;
+  /** Its own stamp, if the client has seen it earlier, and no other stamp since. */
+  readonly remembered: Stamp | undefined;
+  /** The client's previous read, which had ended before the current one began. */
+  readonly previous: readonly Sighting[];
+  /** An operator vouches that blank servers are new. */
+  readonly isInit: boolean;
+}
+
+/** A write only succeeds if the server still has the incarnation that was read. */
+export interface StampWrite {
+  readonly index: number;
+  readonly incarnation: string;
+  readonly stamp: Stamp;
+  readonly skipsQuarantine: boolean;
+}
+
+/** What a client does after it has read all of its servers. */
+export function stampsToWrite(
+  seen: readonly Sighting[],
+  { list, remembered, previous, isInit }: Stamper,
+): readonly StampWrite[] | "read-again" {
+  // Otherwise two lists that share servers would each take some of them, and both go on locking.
+  if (seen.some(({ kind }) => kind === "other")) return [];
+
+  const blank = seen.filter((each) => each.kind === "blank");
+  const own = seen.flatMap((each) => (each.kind === "own" ? [each.stamp] : [])).concat(remembered ?? []);
+  const write = (server: BlankSighting, stamps: readonly Stamp[]): StampWrite => {
+    const { incarnation } = server;
+    const naming = stamps.find(({ founders }) => founders.includes(incarnation));
+    const stamp = naming ?? (stamps[0] as Stamp);
+    return { index: seen.indexOf(server), incarnation, stamp, skipsQuarantine: naming !== undefined };
+  };
+
+  // The list is in use, so a blank server has restarted, or the first client hasn't reached it yet.
+  if (own.length > 0) return blank.map((server) => write(server, own));
+
+  // Otherwise a wrong list could start up while the one server that would refuse it is silent.
+  if (blank.length < seen.length) return [];
+
+  // Two reads show that all servers were blank at the same moment. With one, a slow client could read the
+  // durable server before it is stamped, and the others after they have granted a lock and lost it.
+  const isUnchanged = ({ incarnation }: BlankSighting, index: number): boolean =>
+    previous[index]?.kind === "blank" && previous[index].incarnation === incarnation;
+  if (!blank.every(isUnchanged)) return "read-again";
+
+  // The durable servers go first. Otherwise Redis and memcached could grant a lock and restart, while etcd
+  // still looks as if the list had never been used.
+  const durable = blank.filter(({ isDurable }) => isDurable);
+  const founders = isInit || areNew(blank) ? blank.map(({ incarnation }) => incarnation) : [];
+  return (durable.length > 0 ? durable : blank).map((server) => write(server, [stampOf(list, founders)]));
+}
+
+/**
+ * For a list whose servers are all blank: true if no lease can be valid. Servers that have all just restarted
+ * under a frozen holder are blank too. But a durable server would have kept its stamp, and servers that have
+ * lost nothing for a whole quarantine would have kept theirs since any lease that is still valid began.
+ */
+export function areNew(all: readonly BlankServer[]): boolean {
+  return all.some(({ isDurable }) => isDurable) || all.every(({ isIntact }) => isIntact);
+}
