@@ -11,7 +11,7 @@ import {
   type VoteReport,
 } from "../errors/errors.js";
 import { awaitConnections } from "../locker/query/await-connections.js";
-import { query, queryStatusOf, type Answer } from "../locker/query/query.js";
+import { peekAt, query, queryStatusOf, type Answer } from "../locker/query/query.js";
 import { voteReport } from "../locker/endpoint/vote-report.js";
 import { fullName } from "../errors/backend-name.js";
 
@@ -95,6 +95,8 @@ export async function quarantineBackend(core: LockerCore, given: string): Promis
   await rejectWrongList(core);
   const answer = await query(core, endpoint, (session, caller) => session.quarantine(caller), { once: true });
   if (answer.kind === "fault") throw answer.error;
+  // This locker reports the quarantine like any other.
+  await peekAt(core, endpoint);
 
   const report: QuarantineReport = { backend: name, remainingMs: endpoint.deployment.quarantineMs };
   core.reporter.emit("quarantineStarted", () => report);

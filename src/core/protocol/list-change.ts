@@ -63,16 +63,15 @@ function sharesStampWith(next: List, { stamp, isRemoved }: ChangedServer): boole
 }
 
 /** Retired stamps count too, because an interrupted change may have retired too few servers. */
-export function listsOn(servers: readonly Pick<ChangedServer, "stamp">[]): readonly List[] {
-  return servers.flatMap(({ stamp }) => (stamp === undefined || stamp.servers.length === 0 ? [] : [stamp]));
+export function listsOn(servers: readonly ChangedServer[]): readonly List[] {
+  return servers.flatMap(({ stamp }) => (stamp === undefined || stamp.quorum === NO_LIST ? [] : [stamp]));
 }
 
 /** Otherwise a change from ABC to DEF would succeed while A, B and C go on granting locks out of our reach. */
 function isOldListUnknown(servers: readonly ChangedServer[], lists: readonly List[]): boolean {
   if (lists.length === 0 && !servers.some(({ isRemoved }) => isRemoved)) return true;
-  return servers.some(
-    ({ hasReplied, address }) => !hasReplied && !lists.some((list) => list.servers.includes(address)),
-  );
+  const named = servers.flatMap(({ stamp }) => stamp?.servers ?? []);
+  return servers.some(({ hasReplied, address }) => !hasReplied && !named.includes(address));
 }
 
 /**
@@ -92,11 +91,21 @@ export function longestValidityMs(servers: readonly ChangedServer[], next: List)
   return Math.max(next.maxValidityMs, ...servers.map(({ stamp }) => stamp?.maxValidityMs ?? 0));
 }
 
+/** The quorum in the stamp of a server that was blank when it was retired. */
+const NO_LIST = 0;
+
 /**
- * The stamp that retires a server. It keeps what a repeated command needs to know: the old list, or on a
- * blank server, how long the old leases may last.
+ * The stamp that retires a server. It keeps what a repeated command needs to know: the server's old list. A
+ * blank server may be the last one to get the new stamp, so it keeps how long the old leases may last, and
+ * which silent servers the change can do without.
  */
-export function retired(stamp: Stamp | undefined, maxValidityMs: number): Stamp {
-  const list = stamp ?? { id: "none", servers: [], durable: 0, quorum: 0, maxValidityMs };
+export function retired({ stamp }: ChangedServer, servers: readonly ChangedServer[], next: List): Stamp {
+  const list = stamp ?? {
+    id: "none",
+    servers: servers.filter(({ hasReplied }) => !hasReplied).map(({ address }) => address),
+    durable: 0,
+    quorum: NO_LIST,
+    maxValidityMs: longestValidityMs(servers, next),
+  };
   return { ...list, founders: [], isRetired: true };
 }

@@ -41,166 +41,34 @@ test.each([
   },
 );
 
-describe("clients with different settings", () => {
-  test.each([
-    ["a shorter maxValidityMs", { maxValidityMs: 30_000 }, "maxValidityMs 30000"],
-    ["a longer maxValidityMs", { maxValidityMs: 70_000 }, "maxValidityMs 70000"],
-  ])("are refused with DEPLOYMENT_MISMATCH: %s", async (_what, options, named) => {
-    const { stage } = await startedStage({ n: 5, of: [0, 1, 2] });
-    const { locker } = stage.client({ of: [0, 1, 2], ...options });
-    const error = await stage.error(locker.acquire("key"));
-    expect(error.code).toBe("DEPLOYMENT_MISMATCH");
-    expect(error.message).toContain(named);
-    expect(error.message).toContain("written by clients with maxValidityMs 60000");
-    expect((error.cause as { code: string }).code).toBe("BACKEND_METADATA_MISMATCH");
-  });
-
-  test("get the same error from bootstrap()", async () => {
-    const stage = createStage();
-    await stage.wait(tryWithDetails(stage.client({ maxValidityMs: 2_000, clockSkewMs: 0 }).locker, "key"));
-    const { locker } = stage.client({ maxValidityMs: 3_000, clockSkewMs: 0 });
-    expect((await stage.error(locker.admin.bootstrap())).code).toBe("DEPLOYMENT_MISMATCH");
-  });
-
-  test("are refused while it lasts, with a fresh error each time, and served once all agree again", async () => {
-    const stage = createStage();
-    const other = stage.client({ maxValidityMs: 3_000, clockSkewMs: 0 });
-    await stage.wait(tryWithDetails(other.locker, "key"));
-    const { locker, links } = stage.client({ maxValidityMs: 2_000, clockSkewMs: 0 });
-    // The one that keeps its metadata record answers last.
-    links[2]?.setDelay({ toMs: [1, 1], backMs: [1, 1] });
-    const errors = [];
-    for (let i = 0; i < 3; i++) errors.push(await stage.error(locker.acquire("key")));
-    expect(errors.map(({ code }) => code)).toEqual([
-      "DEPLOYMENT_MISMATCH",
-      "DEPLOYMENT_MISMATCH",
-      "DEPLOYMENT_MISMATCH",
-    ]);
-    expect(new Set(errors).size).toBe(3);
-    for (const memory of stage.memoryBackends) memory.restart("lost");
-    expect((await stage.wait(locker.acquire("key", { waitMs: 5_000 }))).remainingMs).toBeGreaterThan(0);
-  });
-
-  test.each([0, 1, 2])(
-    "hear of it from their very first attempt, though backend %i is down",
-    async (down) => {
-      const { stage } = await startedStage();
-      const { locker, links } = stage.client({ maxValidityMs: 30_000 });
-      links[down]?.kill();
-      expect((await stage.error(locker.tryAcquire("key"))).code).toBe("DEPLOYMENT_MISMATCH");
-    },
-  );
-});
-
-describe("one backend with another client's settings", () => {
-  /** Production over three backends, the first of which came back empty and was met by a stray client. */
-  async function strayed() {
-    const { stage, ...client } = await startedStage({ maxValidityMs: 2_000, clockSkewMs: 0, waitMs: 500 });
-    client.links[0]?.kill();
-    stage.memoryBackends[0]?.restart("lost");
-    await stage.wait(client.locker.withLock("noticed", async () => undefined));
-    await stage.wait(stage.client({ of: [0] }).locker.withLock("test", async () => undefined));
-    client.links[0]?.revive();
-    return { stage, ...client };
-  }
-
-  test("has no vote, the others go on, and one warning says what to do", async () => {
-    const { stage, locker, events } = await strayed();
-    for (let i = 0; i < 10; i++) {
-      const lease = await stage.wait(locker.acquire(`job ${i}`));
-      await stage.wait(lease.extend());
-      await stage.wait(lease.release());
-      await stage.time.advance(50);
-    }
-    const reported = events("backendError").filter(({ error }) => error.code === "BACKEND_METADATA_MISMATCH");
-    expect(reported).toHaveLength(1);
-    expect(reported[0]?.error.message).toMatch(/does not vote.*run quorum-lock quarantine b1/);
-    expect(events("backendRecovered")).toEqual([]);
-  });
-
-  test("is a DEPLOYMENT_MISMATCH if another backend is down too, but a wait continues until that one is back", async () => {
-    const { stage, locker, links } = await strayed();
-    links[1]?.kill();
-    const error = await stage.error(locker.acquire("key"));
-    expect(error).toMatchObject({ code: "DEPLOYMENT_MISMATCH", backend: "b1" });
-    expect(error.message).toMatch(/; b2( and b3)?: /);
-    expect((await stage.error(locker.tryAcquire("key"))).code).toBe("DEPLOYMENT_MISMATCH");
-    const waiting = locker.acquire("key", { waitMs: 2_000 });
-    await stage.time.advance(300);
-    links[1]?.revive();
-    expect((await stage.wait(waiting)).remainingMs).toBeGreaterThan(0);
-  });
-
-  test("is no DEPLOYMENT_MISMATCH if the lock is held, or a quarantine has to pass", async () => {
-    const { stage, locker } = await strayed();
-    const lease = await stage.wait(locker.acquire("key"));
-    expect(await stage.wait(tryWithDetails(locker, "key"))).toMatchObject({ reason: "held" });
-    await stage.wait(lease.release());
-    stage.memoryBackends[1]?.restart("lost");
-    expect(await stage.wait(tryWithDetails(locker, "key"))).toMatchObject({ reason: "quarantined" });
-  });
-
-  test("prevents a bootstrap, since its clients may still be running", async () => {
-    const stage = createStage();
-    await stage.wait(stage.client({ of: [0] }).locker.withLock("test", async () => undefined));
-    const { locker, events } = stage.client({ maxValidityMs: 2_000, clockSkewMs: 0 });
-    expect((await stage.error(locker.acquire("key", { waitMs: 1_900 }))).code).toBe("DEPLOYMENT_MISMATCH");
-    expect((await stage.error(locker.admin.bootstrap())).code).toBe("DEPLOYMENT_MISMATCH");
-    expect(events("backendBootstrapped")).toEqual([]);
-    await stage.time.advance(30_000);
-    expect((await stage.error(locker.acquire("key"))).code).toBe("DEPLOYMENT_MISMATCH");
-  });
-
-  test("keeps its locks when another deployment's locks are force-released", async () => {
-    const { stage, locker } = await strayed();
-    const other = stage.client({ of: [0] }).locker;
-    const theirs = await stage.wait(other.acquire("key"));
-    const { backends } = await stage.wait(locker.admin.forceRelease("key"));
-    expect(backends.map(({ outcome }) => outcome)).toEqual(["fault", "nothing-there", "nothing-there"]);
-    expect((await stage.wait(other.admin.inspect("key"))).token).toBe(theirs.token);
-  });
-
-  test("votes again one quarantine after its metadata record was corrected", async () => {
-    const { stage, locker, links, events } = await strayed();
-    await stage.wait(locker.withLock("key", async () => undefined));
-    const { remainingMs } = await stage.wait(locker.admin.quarantine("b1"));
-    expect(remainingMs).toBeGreaterThan(2_000);
-    links[1]?.kill();
-    expect(await stage.wait(tryWithDetails(locker, "key"))).toMatchObject({ reason: "quarantined" });
-    await stage.time.advance(remainingMs);
-    expect((await stage.wait(locker.acquire("key"))).remainingMs).toBeGreaterThan(0);
-    expect(events("backendRecovered")).toContainEqual({ backend: "b1" });
-  });
-});
-
 describe("a read-only command", () => {
   test("leaves an empty backend unchanged, whichever client runs it", async () => {
     const { stage, locker } = await startedStage();
     stage.memoryBackends[0]?.restart("lost");
     const newcomer = stage.client({ of: [0] }).locker;
     expect((await stage.wait(newcomer.admin.inspect("key"))).backends).toMatchObject([
-      { kind: "free", unused: true },
+      { kind: "free", blank: true },
     ]);
     for await (const report of newcomer.admin.list()) expect(report).toBeUndefined();
     expect(await stage.wait(newcomer.admin.checkHealth())).toMatchObject([
-      { status: { reply: { kind: "unused" } } },
+      { status: { reply: { kind: "blank" } } },
     ]);
-    expect(await stage.session(0).peek()).toMatchObject({ kind: "unused" });
+    expect(await stage.session(0).peek()).toMatchObject({ kind: "blank" });
     expect((await stage.wait(locker.acquire("key"))).remainingMs).toBeGreaterThan(0);
   });
 
-  test("installs the membership on no backend", async () => {
+  test("stamps no backend", async () => {
     const { stage, locker } = await startedStage();
     stage.memoryBackends[0]?.restart("lost");
     const session = stage.session(0);
-    expect(await session.status()).toMatchObject({ identity: { membership: undefined } });
+    expect(await session.status()).toMatchObject({ kind: "blank" });
     const { links, locker: looking } = stage.client();
     await stage.wait(looking.admin.inspect("key"));
     await stage.time.advance(100);
     expect(links[0]?.calls).toMatchObject({ write: 0, swapMetadata: 0 });
     await stage.wait(locker.acquire("key"));
     await stage.time.advance(100);
-    expect(await session.status()).toMatchObject({ identity: { membership: expect.any(String) } });
+    expect(await session.status()).toMatchObject({ kind: "quarantined" });
   });
 });
 
@@ -242,7 +110,7 @@ describe("a backend whose address starts to lead to another backend's server", (
     const lease = await stage.wait(locker.acquire("key"));
     moved = true;
     hung.hang();
-    expect((await stage.error(lease.extend())).code).toBe("NO_QUORUM");
+    expect((await stage.error(lease.extend())).code).toBe("SAME_BACKEND");
     expect((await stage.wait(tryWithDetails(other, "key"))).acquired).toBe(false);
   });
 });

@@ -1,0 +1,261 @@
+import { describe, expect, test } from "vitest";
+import type { ChangeServersOptions, ServerChange } from "../../../../src/core/admin/change-servers.js";
+import { createLocker, type Backend } from "../../../../src/index.js";
+import { faulty } from "../../../../src/testing/index.js";
+import {
+  createStage,
+  startedClient,
+  wipe,
+  type Client,
+  type ClientOptions,
+  type Stage,
+} from "../locker/stage.js";
+import {
+  ABC,
+  ABD,
+  expectWaitsFor,
+  frozenHolder,
+  loseWrite,
+  MISMATCH,
+  QUARANTINE_MS,
+  stampsOn,
+  without,
+} from "../locker/servers/scenes.js";
+
+const OLD = "b1 b2 b3";
+const NEW = "b1 b2 b4";
+const DEF = [3, 4, 5];
+
+/** Backends for `remove`, of which those in `hung` never answer. */
+function removed(stage: Stage, indexes: readonly number[], hung: readonly number[] = []): readonly Backend[] {
+  return indexes.map((index) => {
+    const link = faulty(stage.memoryBackends[index] as Backend, { sleep: stage.time.sleep });
+    if (hung.includes(index)) link.hang();
+    return link;
+  });
+}
+
+function change(stage: Stage, { locker }: Client, options?: ChangeServersOptions): Promise<ServerChange> {
+  return stage.wait(locker.admin.changeServers(options));
+}
+
+describe("a change", () => {
+  test.for<[string, ClientOptions, ClientOptions, number[]]>([
+    ["from one server to three", { of: [0] }, { of: ABC }, []],
+    ["from three servers to another", { of: ABC }, { of: [3] }, [0, 1, 2]],
+    ["from one server to another", { of: [0] }, { of: [3] }, [0]],
+    ["of a dead server", { of: ABC }, { of: ABD }, []],
+    ["of all servers", { of: ABC }, { of: DEF }, [0, 1, 2]],
+    ["to a shorter maxValidityMs", { of: ABC }, { of: ABC, maxValidityMs: 5_000 }, []],
+    ["of a server, and to a shorter maxValidityMs", { of: [0] }, { of: ABC, maxValidityMs: 5_000 }, []],
+    ['to restartGuard "off"', { of: [0] }, { of: ABC, restartGuard: "off" }, []],
+  ])("%s outlasts the old leases, and stops the old clients", async ([, from, to, remove]) => {
+    const stage = createStage({ n: 6 });
+    const old = await startedClient(stage, from);
+    const lease = await frozenHolder(stage, stage.client(from));
+
+    const changing = stage.client(to).locker.admin.changeServers({ remove: removed(stage, remove) });
+    const { locker } = stage.client(to);
+    const next = await stage.wait(changing.then(() => locker.acquire("job", { waitMs: 2 * QUARANTINE_MS })));
+    expect(lease.remainingMs, "two holders").toBe(0);
+    expect(next.token).toBeGreaterThan(lease.token);
+    expect(await stage.error(old.locker.acquire("other"))).toMatchObject(MISMATCH);
+  });
+
+  test("ends the leases of a holder that goes on renewing", async () => {
+    const stage = createStage({ n: 4 });
+    const lease = await stage.wait(stage.client({ of: ABC }).locker.acquire("job", { keepAlive: true }));
+    await change(stage, stage.client({ of: ABD }));
+    await expectWaitsFor(stage, lease, stage.client({ of: ABD }));
+  });
+
+  test("stamps no server until it has retired all of them", async () => {
+    const stage = createStage({ n: 4 });
+    await startedClient(stage, { of: ABC });
+    const operator = stage.client({ of: ABD, beforeStamp: (position) => position === 1 && loseWrite() });
+    await expect(change(stage, operator)).rejects.toThrow(/run it again/);
+    expect(await stampsOn(stage)).toEqual(["retired", OLD, OLD, "retired"]);
+  });
+
+  test.for([0, 1, 2, 3, 4, 5])("can be repeated after write %i has failed", async (failing) => {
+    const stage = createStage({ n: 4 });
+    const lease = await frozenHolder(stage, stage.client({ of: ABC }));
+    const to = { of: ABD, maxValidityMs: 5_000 };
+    let writes = 0;
+    const operator = stage.client({ ...to, beforeStamp: () => writes++ === failing && loseWrite() });
+    const remove = removed(stage, [2], [2]);
+    await expect(change(stage, operator, { remove })).rejects.toThrow(/run it again/);
+
+    expect(await change(stage, stage.client(to), { remove })).toMatchObject({ isNeeded: true });
+    const next = await stage.wait(stage.client(to).locker.acquire("job", { waitMs: QUARANTINE_MS }));
+    expect([lease.remainingMs, next.token > lease.token]).toEqual([0, true]);
+    expect(await change(stage, stage.client(to))).toMatchObject({ isNeeded: false, pauseMs: 0 });
+    expect(await stage.wait(next.extend())).toBeGreaterThan(0);
+  });
+
+  test("still outlasts the old leases if it is aborted, and the only old server then restarts", async () => {
+    const stage = createStage();
+    const lease = await frozenHolder(stage, stage.client({ of: [0] }));
+    const to = { maxValidityMs: 5_000 };
+    const stopping = new AbortController();
+    const options = { signal: stopping.signal, onProgress: () => stopping.abort() };
+    await expect(change(stage, stage.client(to), options)).rejects.toMatchObject({ code: "ABORTED" });
+
+    wipe(stage, [0]);
+    await change(stage, stage.client(to), { othersAreStopped: true });
+    await stage.wait(stage.client(to).locker.acquire("job", { waitMs: QUARANTINE_MS }));
+    expect(lease.remainingMs, "two holders").toBe(0);
+  });
+
+  test("has each server replace its snapshot once it is retired, and once it is stamped", async () => {
+    const stage = createStage({ n: 4 });
+    await startedClient(stage, { of: ABC });
+    const saved: (string | undefined)[] = [];
+    const [first] = stage.memoryBackends as [Backend];
+    const save = async (): Promise<boolean> => saved.push((await stampsOn(stage))[0]) % 2 === 0;
+    const saving: Backend = { ...first, open: (deployment) => ({ ...first.open(deployment), save }) };
+    const backends = [saving, ...removed(stage, [1, 3])];
+    const { admin } = createLocker({ backends, maxValidityMs: 60_000, system: stage.time.process() });
+    await stage.wait(admin.changeServers());
+    expect(saved).toEqual(["retired", "retired", NEW, NEW]);
+  });
+
+  test("repairs a refusal, and outlasts the other list's lease", async () => {
+    const stage = createStage();
+    const client = await startedClient(stage);
+    wipe(stage, [2]);
+    const stray = stage.client({ of: [2] });
+    await stage.wait(stray.locker.admin.bootstrap());
+    const lease = await frozenHolder(stage, stray);
+    expect(
+      await stage.error(client.locker.isLocked("job").then(() => client.locker.acquire("x"))),
+    ).toMatchObject(MISMATCH);
+
+    const { from } = await change(stage, stage.client());
+    expect(from.map(({ servers }) => servers.join(" "))).toEqual([OLD, "b3"]);
+    await expectWaitsFor(stage, lease, client);
+  });
+
+  test("is only planned by planServerChange", async () => {
+    const stage = createStage({ n: 4 });
+    await startedClient(stage, { of: ABC });
+    const { locker, links } = stage.client({ of: ABD });
+    expect(await stage.wait(locker.admin.planServerChange())).toEqual({
+      from: [{ servers: ["b1", "b2", "b3"], quorum: 2, maxValidityMs: 60_000 }],
+      to: { servers: ["b1", "b2", "b4"], quorum: 2, maxValidityMs: 60_000 },
+      isNeeded: true,
+      pauseMs: expect.closeTo(QUARANTINE_MS, -3),
+      longLocks: [],
+      mayHideLongLocks: false,
+    });
+    expect(links.map(({ calls }) => calls.swapMetadata + calls.write)).toEqual([0, 0, 0]);
+  });
+});
+
+describe("a change is refused, and changes no stamp,", () => {
+  async function expectRefusal(stage: Stage, attempt: () => Promise<unknown>, error: object): Promise<void> {
+    const before = await stampsOn(stage);
+    await expect(attempt()).rejects.toMatchObject(error);
+    expect(await stampsOn(stage)).toEqual(before);
+  }
+  const TOO_FEW = { code: "INVALID_OPTION", option: "remove" };
+
+  test("if a new server doesn't respond", async () => {
+    const stage = createStage({ n: 4 });
+    await startedClient(stage, { of: ABC });
+    const operator = without(stage, [2], { of: ABD });
+    await expectRefusal(stage, () => change(stage, operator), {
+      code: "BACKEND_NOT_CONNECTED",
+      backend: "b4",
+    });
+  });
+
+  test.for<[string, number[], number[], number[]]>([
+    ["aren't given", [0, 3, 4], [], []],
+    ["hang", [0, 3, 4], [1, 2], [1, 2]],
+    ["hang, and no old server responds", DEF, [0, 1, 2], [0, 1, 2]],
+    ["aren't given, and no server has a stamp", DEF, [], []],
+  ])("if a quorum of the old servers %s", async ([, of, remove, hung]) => {
+    const stage = createStage({ n: 6 });
+    await startedClient(stage, { of: ABC });
+    const options = { remove: removed(stage, remove, hung) };
+    await expectRefusal(stage, () => change(stage, stage.client({ of }), options), TOO_FEW);
+
+    const confirmed = { ...options, othersAreStopped: true };
+    expect(await change(stage, stage.client({ of }), confirmed)).toMatchObject({ isNeeded: true });
+  });
+
+  test.for([{ of: [3] }, { of: DEF }])(
+    "if no old server responds, although a client has stamped new ones: $of",
+    async ({ of }) => {
+      const stage = createStage({ n: 6 });
+      await startedClient(stage, { of: ABC });
+      await startedClient(stage, { of });
+      const options = { remove: removed(stage, ABC, ABC) };
+      await expectRefusal(stage, () => change(stage, stage.client({ of: DEF }), options), TOO_FEW);
+    },
+  );
+
+  test("if an interrupted one has retired too few old servers, and the others hang", async () => {
+    const stage = createStage({ n: 5 });
+    await startedClient(stage, { of: ABC });
+    const remove = removed(stage, [1, 2]);
+    const readOnly = remove.map((backend): Backend => ({
+      ...backend,
+      open: (deployment) => ({ ...backend.open(deployment), swapMetadata: async () => loseWrite() }),
+    }));
+    const operator = stage.client({ of: [0, 3, 4] });
+    await expect(change(stage, operator, { remove: readOnly })).rejects.toThrow(/run it again/);
+    await expectRefusal(
+      stage,
+      () => change(stage, operator, { remove: removed(stage, [1, 2], [1, 2]) }),
+      TOO_FEW,
+    );
+  });
+
+  test.for([false, true])(
+    "if a hung server is swapped under the same pinned id (in use: %s)",
+    async (isInUse) => {
+      const stage = createStage({ n: 4 });
+      await startedClient(stage, { of: ABC, listId: "pinned" });
+      if (isInUse) await startedClient(stage, { of: ABD, listId: "pinned" });
+      const options = { remove: removed(stage, [2], [2]) };
+      const operator = stage.client({ of: ABD, listId: "pinned" });
+      await expectRefusal(stage, () => change(stage, operator, options), { option: "listId" });
+
+      await change(stage, stage.client({ of: ABD, listId: "pinned-2" }), options);
+      expect(await stampsOn(stage)).toEqual([NEW, NEW, OLD, NEW]);
+    },
+  );
+
+  test("if it may free a long lock, unless it is forced", async () => {
+    const stage = createStage();
+    const { locker } = stage.client({ of: [0], label: "deploy" });
+    await stage.wait((await stage.wait(locker.acquire("long", { ttlMs: 3_600_000 }))).detach());
+    await stage.wait(locker.acquire("short", { ttlMs: 60_000 }));
+
+    const operator = stage.client();
+    await expectRefusal(stage, () => change(stage, operator), {
+      option: "force",
+      message: expect.stringContaining(`("long")`),
+    });
+    const { longLocks } = await change(stage, operator, { force: true });
+    expect(longLocks).toMatchObject([{ key: "long", label: "deploy" }]);
+  });
+
+  test("if a server is both kept and removed", async () => {
+    const stage = createStage();
+    const operator = await startedClient(stage);
+    const options = { remove: removed(stage, [2]) };
+    await expectRefusal(stage, () => change(stage, operator, options), { code: "SAME_BACKEND" });
+  });
+
+  test.for([{ without: ["b3"] }, { remove: ["b3"] }, { remove: "b3" }, { force: 1 }])(
+    "for %o",
+    async (options) => {
+      const stage = createStage();
+      const attempt = (): Promise<unknown> => change(stage, stage.client(), options as never);
+      await expectRefusal(stage, attempt, { code: "INVALID_OPTION" });
+    },
+  );
+});
