@@ -47,6 +47,8 @@ interface InServiceOptions extends RedisBackendOptions {
 /** Sessions of the tests are one of three; quarantines last 3 s or so. */
 export const DEPLOYMENT: Deployment = deploymentOf({ maxValidityMs: 20_000, clockSkewMs: 500 });
 
+const deployments = new WeakMap<BackendSession, Deployment>();
+
 /** A fixture that starts servers, and stops them after the test. */
 export function starting<A extends unknown[], S extends { stop(): unknown }>(
   start: (...args: A) => Promise<S>,
@@ -112,18 +114,17 @@ export const test = plainTest.extend<Kit>({
   session: async ({ after, deployment: usual }, use) => {
     await use((backend, deployment = {}) => {
       const { maxValidityMs, clockSkewMs } = { ...usual, ...deployment };
-      const session = openSession(backend, {
-        ...deploymentOf({ maxValidityMs, clockSkewMs }),
-        ...deployment,
-      });
+      const settings = { ...deploymentOf({ maxValidityMs, clockSkewMs }), ...deployment };
+      const session = openSession(backend, settings);
+      deployments.set(session, settings);
       after(() => session.close());
       return session;
     });
   },
-  inService: async ({ client, session, deployment: usual }, use) => {
+  inService: async ({ client, session }, use) => {
     await use(async (server, { client: options = {}, deployment = {}, ...backend } = {}) => {
       const opened = session(redis(client(server, options), backend), deployment);
-      await putInService(opened, { ...usual, ...deployment });
+      await putInService(opened);
       return opened;
     });
   },
@@ -200,10 +201,10 @@ export async function grant(
   return reply.fence;
 }
 
-/** Stamps the backend without a quarantine. `deployment` must have the session's list and `maxValidityMs`. */
+/** Stamps the backend without a quarantine. A session that isn't from the fixture passes its deployment. */
 export async function putInService(
   session: BackendSession,
-  deployment: Deployment = DEPLOYMENT,
+  deployment: Deployment = deployments.get(session) ?? DEPLOYMENT,
 ): Promise<void> {
   const { kind, identity } = await session.status();
   const { incarnation, stamp = stampOf(listOf(deployment)) } = identity;
