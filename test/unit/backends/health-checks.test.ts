@@ -71,7 +71,7 @@ test.for<[state: { guard?: "off"; evictions?: "on"; evicted?: string; percentUse
 ])("memcached with %j gets %s", ([{ guard, evictions = "off", evicted = "0", percentUsed = "0" }, line]) => {
   const stats = { evictions: evicted, limit_maxbytes: String(2 ** 20) };
   const slabs = { "1:total_pages": "1", "1:chunks_per_page": "100", "1:used_chunks": percentUsed };
-  expect(linesOf(memcached.health({ stats, slabs, settings: { evictions } }, guard ?? "auto"))).toMatch(line);
+  expect(linesOf(memcached.health({ stats, slabs, settings: { evictions } }, guard ?? "on"))).toMatch(line);
 });
 
 test("a read-only ZooKeeper is a problem", async () => {

@@ -11,7 +11,7 @@ function afterTakeover() {
   const advance = fakeClock();
   const rule = new OneServerRule("db", QUARANTINE_MS);
   const isRefused = (incarnation: string, origin = "A"): boolean => {
-    const metadata = { value: `ql1 d.${incarnation} 10000 0 - - 0 0`, version: undefined };
+    const metadata = { value: `ql1 d.${incarnation} 0 10000 blank`, version: undefined };
     try {
       rule.checkRead({ metadata, origin } as Read<unknown>);
       return false;

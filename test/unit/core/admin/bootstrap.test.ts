@@ -1,20 +1,19 @@
 import { describe, expect, test } from "vitest";
-import type { Locker, QuarantinedError } from "../../../../src/index.js";
-import { createStage, makeVolatile, startedClient, startedStage, type Stage } from "../locker/stage.js";
+import type { Locker } from "../../../../src/index.js";
+import { createStage, startedClient, startedStage, type Stage } from "../locker/stage.js";
 
 describe("first contact with a new deployment", () => {
-  test('takes eight round trips under "auto" and no pause', async () => {
+  test("takes eight round trips and no pause", async () => {
     const stage = createStage();
     const { locker, links, events } = stage.client();
     for (const link of links) link.setDelay({ toMs: [5, 5], backMs: [5, 5] });
     expect(await stage.lasting(locker.acquire("key"))).toBe(80);
-    expect(events("backendBootstrapped").map(({ backend }) => backend)).toEqual(["b1", "b2", "b3"]);
     expect(events("backendQuarantined")).toEqual([]);
   });
 
-  test('works under "auto" for one backend, and warns once, naming the remedies', async () => {
+  test("works for one backend, and warns once, naming the remedies", async () => {
     const stage = createStage({ n: 1 });
-    makeVolatile(stage);
+    for (const backend of stage.memoryBackends) Object.assign(backend.capabilities, { inProcess: false });
     const { locker, events } = stage.client({ waitMs: 10_000 });
     for (const key of ["a", "b"]) await stage.wait(locker.acquire(key));
     const warnings = events("warning").filter(({ code }) => code === "VOLATILE_BACKEND");
@@ -24,72 +23,23 @@ describe("first contact with a new deployment", () => {
     );
   });
 
-  test('is refused under "strict" with an error that says for how long, and works after bootstrap()', async () => {
-    const stage = createStage();
-    const { locker, events } = stage.client({ restartGuard: "strict", waitMs: 100 });
-    const error = (await stage.error(locker.acquire("key"))) as QuarantinedError;
-    expect(error.code).toBe("QUARANTINED");
-    expect(error.message).toMatch(/wait 1m\ds for locking to start/);
-    expect(error.retryAfterMs).toBeGreaterThan(60_000);
-    expect(error.votes.slice(0, 2).map(({ vote }) => vote)).toEqual(["quarantined", "quarantined"]);
-    expect(events("backendQuarantined").map(({ backend }) => backend)).toEqual(["b1", "b2", "b3"]);
-
-    expect(await stage.wait(locker.admin.bootstrap())).toEqual({
-      outcome: "initialized",
-      initialized: ["b1", "b2", "b3"],
-    });
-    expect(await stage.lasting(locker.acquire("key"))).toBe(0);
-    expect(await stage.wait(locker.admin.bootstrap())).toEqual({ outcome: "in-use", initialized: [] });
-  });
-
-  test('starts by itself under "strict" when the quarantine is over', async () => {
-    const stage = createStage();
-    const { locker } = stage.client({
-      restartGuard: "strict",
-      maxValidityMs: 1_000,
-      clockSkewMs: 100,
-      waitMs: 5_000,
-    });
-    const tookMs = await stage.lasting(locker.acquire("key"));
-    expect(tookMs).toBeGreaterThanOrEqual(1_212);
-    expect(tookMs).toBeLessThan(1_500);
-  });
-
-  test("is reported once per backend, also by an operator's bootstrap", async () => {
-    const stage = createStage();
-    const { locker, events } = stage.client();
-    await stage.wait(locker.admin.bootstrap());
-    expect(events("backendBootstrapped")).toHaveLength(3);
-  });
-
-  test('installs the membership at once under "off", which assumes no data loss', async () => {
-    const stage = createStage();
-    const { locker, events } = stage.client({ restartGuard: "off" });
-    expect(await stage.lasting(locker.acquire("key"))).toBe(0);
-    expect(events("backendBootstrapped")).toHaveLength(3);
-    const second = stage.client({ restartGuard: "off" });
-    await stage.wait(second.locker.acquire("other"));
-    expect(second.links.map(({ calls }) => calls.acquire)).toEqual([1, 1, 1]);
-  });
-
   test("does not start a deployment of which one backend cannot be reached", async () => {
     const stage = createStage();
-    const { locker, links, events } = stage.client({ waitMs: 1_000 });
+    const { locker, links } = stage.client({ waitMs: 1_000 });
     links[2]?.hang();
     expect((await stage.error(locker.acquire("key"))).code).toBe("NO_QUORUM");
-    expect(events("backendBootstrapped")).toEqual([]);
     links[2]?.resume();
     await stage.wait(locker.acquire("key"));
   });
 
-  test("sends a bootstrap again when it failed, so that no backend stays out for a whole quarantine", async () => {
+  test("sends a stamp again when it failed, so that no backend stays out for a whole quarantine", async () => {
     const stage = createStage();
     const { locker, links } = stage.client({ waitMs: 5_000 });
     for (const link of links) link.setDelay({ toMs: [5, 5], backMs: [5, 5] });
     const acquiring = locker.acquire("key");
-    // The bootstraps are on their way. The first write was the new metadata record.
+    // The stamps are on their way. Before them, the attempt and the survey both wrote a blank record.
     await stage.time.advance(52);
-    expect(links.map(({ calls }) => calls.swapMetadata)).toEqual([2, 2, 2]);
+    expect(links.map(({ calls }) => calls.swapMetadata)).toEqual([3, 3, 3]);
     for (const link of links.slice(1)) {
       link.kill();
       link.revive();
@@ -115,13 +65,6 @@ describe("first contact with a new deployment", () => {
       expect(stage.time.trueMs()).toBeLessThan(300);
     },
   );
-
-  test("works for a locker that starts while another one is bootstrapping", async () => {
-    const { stage } = await startedStage();
-    const { locker, events } = stage.client();
-    expect(await stage.lasting(locker.acquire("key"))).toBe(0);
-    expect(events("backendBootstrapped")).toEqual([]);
-  });
 });
 
 describe("bootstrap()", () => {
@@ -130,7 +73,7 @@ describe("bootstrap()", () => {
     ["kill", /b2: connection refused/],
   ] as const)("rejects with NO_QUORUM and the cause after the %s of a backend", async (fault, words) => {
     const stage = createStage();
-    const { locker, links } = stage.client({ restartGuard: "strict" });
+    const { locker, links } = stage.client();
     links[1]?.[fault]();
     const error = await stage.error(locker.admin.bootstrap());
     expect(error.code).toBe("NO_QUORUM");
@@ -139,7 +82,7 @@ describe("bootstrap()", () => {
 
   test("rejects with NO_QUORUM when a backend did not answer the bootstrap itself", async () => {
     const stage = createStage();
-    const { locker, links } = stage.client({ restartGuard: "strict" });
+    const { locker, links } = stage.client();
     for (const link of links) link.setDelay({ toMs: [5, 5], backMs: [5, 5] });
     const starting = locker.admin.bootstrap();
     starting.catch(() => undefined);
@@ -150,10 +93,12 @@ describe("bootstrap()", () => {
 
   test.for<[string, (stage: Stage) => unknown]>([
     ["all vote", () => undefined],
-    ["two have restarted", (stage) => [0, 1].map((i) => stage.memoryBackends[i]?.restart("lost"))],
     [
       "an operator has quarantined all",
-      (stage) => Promise.all([0, 1, 2].map((i) => stage.session(i).quarantine())),
+      (stage) =>
+        stage.wait(
+          Promise.all(["b1", "b2", "b3"].map((name) => stage.client().locker.admin.quarantine(name))),
+        ),
     ],
   ])("writes nothing to used backends if %s, even while one is down", async ([, arrange]) => {
     const { stage } = await startedStage();
@@ -167,31 +112,6 @@ describe("bootstrap()", () => {
     expect(links.map(({ calls }) => calls.swapMetadata)).toEqual([0, 0, 0]);
   });
 
-  test("leaves the startup wait alone if it doesn't list all members", async () => {
-    const stage = createStage();
-    makeVolatile(stage, { showsRestarts: true });
-    for (const backend of stage.memoryBackends) backend.restart("lost");
-    await stage.error(stage.client().locker.tryAcquire("key"));
-    expect((await stage.wait(stage.client({ of: [0, 1] }).locker.admin.bootstrap())).outcome).toBe("in-use");
-    expect((await stage.session(0).status()).kind).toBe("quarantined");
-  });
-
-  test("works from several processes at once, beside a waiting client", async () => {
-    for (let seed = 1; seed <= 10; seed++) {
-      const stage = createStage({ seed });
-      makeVolatile(stage, { showsRestarts: true });
-      for (const backend of stage.memoryBackends) backend.restart("lost");
-      const calls = [0, 1, 2].map((i) => {
-        const { locker, links } = stage.client();
-        for (const link of links) link.setDelay({ toMs: [1, 20], backMs: [1, 20] });
-        return i === 0 ? locker.acquire("key") : locker.admin.bootstrap();
-      });
-      await stage.wait(Promise.all(calls));
-      for (const i of [0, 1, 2])
-        expect((await stage.session(i).status()).kind, `seed ${seed}`).toBe("in-service");
-    }
-  });
-
   test("rejects with CLOSED after close()", async () => {
     const stage = createStage();
     const { locker } = stage.client();
@@ -201,29 +121,6 @@ describe("bootstrap()", () => {
 });
 
 describe("a backend that restarted without its data", () => {
-  test("gets the membership installed, so that no client bootstraps it again", async () => {
-    const { stage, locker } = await startedStage();
-    stage.memoryBackends[0]?.restart("lost");
-    await stage.wait(locker.acquire("key"));
-    await stage.time.advance(100);
-    expect(await stage.session(0).status()).toMatchObject({
-      kind: "quarantined",
-      identity: { membership: expect.any(String) },
-    });
-  });
-
-  test("is sent the membership until it acknowledges", async () => {
-    const { stage, locker, links } = await startedStage();
-    stage.memoryBackends[0]?.restart("lost");
-    for (const link of links) link.setDelay({ toMs: [5, 5], backMs: [5, 5] });
-    await stage.wait(locker.acquire("key"));
-    links[0]?.kill();
-    await stage.time.advance(500);
-    links[0]?.revive();
-    await stage.time.advance(5_000);
-    expect(await stage.session(0).status()).toMatchObject({ identity: { membership: expect.any(String) } });
-  });
-
   test("is reported by a locker that hears of it before it hears of the others", async () => {
     const { stage } = await startedStage();
     stage.memoryBackends[0]?.restart("lost");
@@ -234,23 +131,21 @@ describe("a backend that restarted without its data", () => {
     expect(late.events("backendQuarantined").map(({ backend }) => backend)).toEqual(["b1"]);
   });
 
-  test("is not bootstrapped by a new client during an operator's quarantine, even if all backends are quarantined", async () => {
+  test("doesn't pass for new after an operator's quarantine", async () => {
     const { stage } = await startedStage();
     for (const [i, backend] of stage.memoryBackends.entries()) {
       backend.restart("lost");
       await stage.session(i).quarantine();
     }
-    const { locker, events } = stage.client({ waitMs: 500 });
+    const { locker } = stage.client({ waitMs: 500 });
     expect((await stage.error(locker.acquire("key"))).code).toBe("QUARANTINED");
-    expect(events("backendBootstrapped")).toEqual([]);
   });
 
-  test("lets four lockers that start during its quarantine win with the other backends, without bootstrapping", async () => {
+  test("lets four lockers that start during its quarantine win with the other backends", async () => {
     const { stage } = await startedStage();
     stage.memoryBackends[1]?.restart("lost");
     const clients = [1, 2, 3, 4].map(() => stage.client());
     await stage.wait(Promise.all(clients.map(({ locker }, i) => locker.acquire(`key-${i}`))));
-    expect(clients.flatMap(({ events }) => events("backendBootstrapped"))).toEqual([]);
   });
 
   test.for([
@@ -298,24 +193,16 @@ test.each<[string, (locker: Locker) => Promise<unknown>]>([
   ["reads", (locker) => locker.readWriteLock("data").withRead(WAIT, done)],
   ["a write", (locker) => locker.readWriteLock("data").withWrite(WAIT, done)],
   ["a large semaphore", (locker) => locker.semaphore("s", { permits: 20 }).withPermit(WAIT, done)],
-])("a short wait for %s outlasts the bootstrap of new backends", async (_, call) => {
+])("a short wait for %s outlasts the stamping of new backends", async (_, call) => {
   const stage = createStage();
-  makeVolatile(stage);
   const { locker, links } = stage.client();
-  for (const link of links) link.setDelay({ toMs: [5, 5], backMs: [5, 5] });
+  for (const link of links) link.setDelay({ toMs: [50, 50], backMs: [50, 50] });
   const called = call(locker);
-  expect(await stage.lasting(called)).toBeGreaterThan(2_000);
+  expect(await stage.lasting(called)).toBeGreaterThan(2 * WAIT.waitMs);
   expect(await called).toBe("done");
 });
 
-test('the start pause is no excuse for a longer wait under "strict", where nobody starts the deployment', async () => {
-  const stage = createStage();
-  makeVolatile(stage);
-  const { locker } = stage.client({ restartGuard: "strict", waitMs: 300 });
-  expect(await stage.lasting(locker.acquire("key").catch(() => undefined))).toBeLessThan(500);
-});
-
-test("with force, leaves a member in quarantine, since the missing one may have a lock that it has lost", async () => {
+test("with force, leaves a server in quarantine, since the missing one may have a lock that it has lost", async () => {
   const stage = createStage();
   const holder = await startedClient(stage);
   holder.links[1]?.kill();
@@ -324,7 +211,7 @@ test("with force, leaves a member in quarantine, since the missing one may have 
   stage.memoryBackends[0]?.restart("lost");
 
   const { locker, links } = stage.client();
-  // This gives the restarted server its membership back.
+  // This gives the restarted server its stamp back.
   await stage.wait(locker.acquire("other"));
   links[2]?.kill();
   const { initialized } = await stage.wait(locker.admin.bootstrap({ force: true }));
@@ -340,7 +227,7 @@ test("with force, still needs a majority, and doesn't claim that all backends mu
   expect([code, message]).toEqual(["NO_QUORUM", expect.not.stringContaining("every backend must respond")]);
 });
 
-test("with force, recovers from two such commands that have each taken one server", async () => {
+test("with force, works from two processes at once", async () => {
   const stage = createStage();
   const operators = [0, 1].map((far) => {
     const { locker, links } = stage.client();
@@ -351,10 +238,9 @@ test("with force, recovers from two such commands that have each taken one serve
   const outcomes = await stage.wait(
     Promise.allSettled(operators.map(({ admin }) => admin.bootstrap({ force: true }))),
   );
-  expect(outcomes.map(({ status }) => status)).toEqual(["rejected", "rejected"]);
+  expect(outcomes.map(({ status }) => status)).toEqual(["fulfilled", "fulfilled"]);
 
   const { locker, links } = stage.client({ waitMs: undefined });
   links[2]?.kill();
-  expect((await stage.wait(locker.admin.bootstrap({ force: true }))).outcome).toBe("recovered");
   await stage.wait(locker.acquire("job"));
 });

@@ -111,7 +111,7 @@ describe("a change", () => {
     const stage = createStage({ n: 4 });
     await startedClient(stage, { of: ABC });
     const saved: (string | undefined)[] = [];
-    const [first] = stage.memoryBackends as [Backend];
+    const first = stage.memoryBackends[0] as Backend;
     const save = async (): Promise<boolean> => saved.push((await stampsOn(stage))[0]) % 2 === 0;
     const saving: Backend = { ...first, open: (deployment) => ({ ...first.open(deployment), save }) };
     const backends = [saving, ...removed(stage, [1, 3])];

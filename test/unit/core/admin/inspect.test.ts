@@ -4,7 +4,8 @@ import { secretOf } from "../../../../src/core/protocol/owner.js";
 import { BackendError, ClosedError, createLocker } from "../../../../src/index.js";
 import { type KeyReport } from "../../../../src/core/admin/index.js";
 import { faulty } from "../../../../src/testing/index.js";
-import { createStage, startedClient, startedStage, type Stage } from "../locker/stage.js";
+import { QuorumLocker } from "../../../../src/core/api/quorum-locker.js";
+import { startedClient, startedStage, type Stage } from "../locker/stage.js";
 import { tryWithDetails } from "../../../tools/try-with-details.js";
 
 /** Puts a lock of some attempt that died on one backend. */
@@ -16,17 +17,6 @@ const kinds = (report: KeyReport): readonly string[] =>
   report.backends.map((view) => (view.kind === "locked" ? view.role : view.kind));
 
 describe("inspect", () => {
-  test("counts by the membership, whether or not its members are listed", async () => {
-    const stage = createStage({ n: 5 });
-    const old = stage.client({ of: [0, 1, 2] }).locker;
-    await stage.wait(old.acquire("held"));
-    const longer = stage.client().locker;
-    expect(await stage.wait(longer.admin.inspect("free"))).toMatchObject({ state: "free", quorum: 2 });
-    expect(await stage.wait(longer.admin.inspect("held"))).toMatchObject({ state: "held" });
-    const shorter = stage.client({ of: [0] }).locker;
-    expect(await stage.wait(shorter.admin.inspect("held"))).toMatchObject({ state: "unknown", quorum: 2 });
-  });
-
   test("shows a held lock with its holder, token and time left, on every backend", async () => {
     const { stage, locker, process } = await startedStage({ label: "web-1" });
     const wonAt = process.wallMs();
@@ -134,7 +124,7 @@ describe("inspect", () => {
     const report = await stage.wait(locker.admin.inspect("key"));
     expect(report.state).toBe("unknown");
     expect(lease.remainingMs).toBeGreaterThan(0);
-    expect(report.backends[0]).toMatchObject({ kind: "free", unused: true });
+    expect(report.backends[0]).toMatchObject({ kind: "free", blank: true });
     await stage.wait(tryWithDetails(locker, "other"));
     const { backends } = await stage.wait(locker.admin.inspect("key"));
     expect(backends[0]?.kind === "free" && backends[0].quarantinedMs).toBeGreaterThan(60_000);
@@ -151,14 +141,15 @@ describe("inspect", () => {
     const [first] = stage.memoryBackends;
     if (first === undefined)
       throw new BackendError("BACKEND_REFUSED", { backend: "none", detail: "no backend" });
-    const twin = { ...first, name: "twin", client: {} };
+    const double = { ...first, name: "double", client: {} };
     for (const lateMs of [0, 5]) {
       // Whichever of the two answers first.
       const late = faulty(first, { sleep: stage.time.sleep, random: stage.time.random });
       late.setDelay({ toMs: [lateMs, lateMs], backMs: [0, 0] });
       const twice = createLocker({
         maxValidityMs: 60_000,
-        backends: [late, twin, stage.memoryBackends[1] ?? first],
+        listId: QuorumLocker.coreOf(locker).resolved.deployment.list.id,
+        backends: [late, double, stage.memoryBackends[1] ?? first],
         ttlMs: 1_000,
         system: stage.time.process(),
       });

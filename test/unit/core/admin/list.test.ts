@@ -121,7 +121,7 @@ describe("list", () => {
     stage.memoryBackends[1]?.restart("lost");
     const listing = locker.admin.list();
     await stage.wait(all(listing));
-    expect(outcomes(listing)).toEqual(["fault", "unused", "listed"]);
+    expect(outcomes(listing)).toEqual(["fault", "blank", "listed"]);
     expect(listing.coverage.complete).toBe(false);
   });
 

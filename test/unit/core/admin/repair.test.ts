@@ -83,21 +83,6 @@ describe("forceRelease", () => {
     expect(error.message).toMatch(/b3 confirmed.*retry once they respond/);
   });
 
-  test("is not confirmed by non-members", async () => {
-    const { stage } = await startedStage({ n: 5, of: [0, 1, 2] });
-    const { locker, links } = stage.client();
-    expect((await stage.wait(locker.admin.forceRelease("key"))).released).toBe(false);
-    for (const link of links.slice(0, 2)) link.kill();
-    expect((await stage.error(locker.admin.forceRelease("key"))).code).toBe("NO_QUORUM");
-  });
-
-  test("blames the settings if a backend that has other ones would complete the quorum", async () => {
-    const { stage, locker, links } = await startedStage();
-    await stage.wait(stage.client({ of: [0], maxValidityMs: 50_000 }).locker.admin.quarantine("b1"));
-    links[1]?.kill();
-    expect((await stage.error(locker.admin.forceRelease("key"))).code).toBe("DEPLOYMENT_MISMATCH");
-  });
-
   test("does nothing for a locker that is configured otherwise, or has a server twice", async () => {
     const { stage, locker } = await startedStage();
     const lease = await stage.wait(locker.acquire("key", { ttlMs: 60_000 }));
@@ -190,8 +175,6 @@ describe("checkHealth", () => {
         kind: "memory",
         status: { reply: { kind: "in-service" } },
         sameServerAs: [],
-        isForeign: false,
-        isMember: true,
       });
       expect(one.health).toMatchObject({ kind: "reply", reply: { server: "memory" } });
       expect(one.latencyMs).toBeCloseTo(6, 3);
@@ -250,7 +233,7 @@ describe("checkHealth", () => {
   test.each([
     ["durability", false],
     ["eviction", true],
-  ] as const)("starts the recovery of a member whose problem is %s: %s", async (topic, recovers) => {
+  ] as const)("starts the recovery of a server whose problem is %s: %s", async (topic, recovers) => {
     const { stage } = await startedStage();
     stage.memoryBackends[0]?.restart("lost");
     const findings = [{ level: "problem", topic, text: "a wrong setting" }] as const;
@@ -258,16 +241,16 @@ describe("checkHealth", () => {
       checkHealth: async () => ({ ...(await store.checkHealth()), findings }),
     }));
     await stage.wait(admin.checkHealth({ startsRecovery: true }));
-    expect((await stage.session(0).peek()).kind).toBe(recovers ? "quarantined" : "unused");
+    expect((await stage.session(0).peek()).kind).toBe(recovers ? "quarantined" : "blank");
   });
 
   test.each([false, true])(
-    "repairs a member that has lost its data only with startsRecovery: %s",
+    "stamps a server that has lost its data only with startsRecovery: %s",
     async (startsRecovery) => {
       const { stage } = await startedStage();
       stage.memoryBackends[0]?.restart("lost");
       await stage.wait(stage.client().locker.admin.checkHealth({ startsRecovery }));
-      expect((await stage.session(0).status()).identity.membership !== undefined).toBe(startsRecovery);
+      expect((await stage.session(0).status()).identity.stamp !== undefined).toBe(startsRecovery);
     },
   );
 });

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { createMetricsExporter } from "../../../../src/integrations/prometheus.js";
 import { AILMENTS, makeAiling } from "../locker/ailing-backend.js";
-import { createStage, makeVolatile, startedClient } from "../locker/stage.js";
+import { createStage, wipe, startedClient } from "../locker/stage.js";
 
 const PERIOD_MS = 5_000;
 
@@ -41,10 +41,10 @@ test.for(AILMENTS)("a process that never locks is ready unless a majority is %s"
 
 test("new servers become ready without traffic, even if each call times out early", async () => {
   const stage = createStage();
-  makeVolatile(stage);
+  wipe(stage);
   const { locker } = stage.client();
-  expect((await stage.error(locker.checkReadiness({ timeoutMs: 100 }))).code).toBe("NO_QUORUM");
-  await stage.time.advance(10_000);
+  expect((await stage.error(locker.checkReadiness({ timeoutMs: 100 }))).code).toBe("QUARANTINED");
+  await stage.time.advance(70_000);
   await stage.wait(locker.checkReadiness({ timeoutMs: 100 }));
 });
 

@@ -1,17 +1,13 @@
 import { expect, test } from "vitest";
 import { createLocker } from "../../../../src/core/api/create-locker.js";
-import { addressIdsOf } from "../../../../src/core/locker/endpoint/address-ids.js";
+import { stampedAddressOf } from "../../../../src/core/options/list.js";
 import { addressOf } from "../../../../src/core/store/address.js";
+import { memory } from "../../../../src/backends/memory.js";
 import { createStage } from "../locker/stage.js";
 
-test("the kind in a name doesn't change a member id, so localhost still differs between hosts", () => {
+test("the kind in a name doesn't change the address that a stamp stores", () => {
   const address = addressOf({ server: undefined, namespace: [] });
-  const idsOf = (prefix: string) =>
-    addressIdsOf(
-      ["localhost:1", "b:1"].map((server) => ({ kind: "mysql", name: prefix + server, address })),
-      "web-1",
-    );
-  expect(idsOf("mysql:")).toEqual(idsOf(""));
+  expect(stampedAddressOf({ ...memory(), kind: "mysql", name: "mysql:b:1", address })).toBe("b:1");
 });
 
 test("an operator may leave out the kind, unless that is ambiguous", async () => {
@@ -25,8 +21,6 @@ test("an operator may leave out the kind, unless that is ambiguous", async () =>
   const { admin } = createLocker({ backends, system: stage.time.process() });
   await stage.wait(admin.bootstrap());
 
-  const { servers } = await stage.wait(admin.changeServers({ without: ["b"] }));
-  expect(servers.toSorted()).toEqual(["etcd:a", "redis:a"]);
   expect(await stage.wait(admin.quarantine("b"))).toMatchObject({ backend: "redis:b" });
   expect(await stage.error(admin.quarantine("a"))).toMatchObject({ code: "INVALID_OPTION" });
 });

@@ -114,7 +114,7 @@ describe("createLocker rejects, naming the option, the rule and the value,", () 
     ]) {
       expect(() => createLocker({ backends: three(), ...options } as never)).not.toThrow();
     }
-    expect(DEFAULTS.restartGuard).toBe("auto");
+    expect(DEFAULTS.restartGuard).toBe("on");
   });
 });
 

@@ -6,7 +6,6 @@ import {
   ticketMs,
   type WaitState,
 } from "../../../../src/core/protocol/backoff.js";
-import { withoutSpares } from "../../../../src/core/protocol/quorum.js";
 import { countVote, startTally, type Vote } from "../../../../src/core/protocol/tally.js";
 import { instant } from "../../../../src/core/protocol/time.js";
 
@@ -36,7 +35,7 @@ test.for([
   ["grows with the holder's age", { holderAgeMs: 60_000 }, 882],
   ["grows sooner for a standby", { holderAgeMs: 1_000, isStandby: true }, 882],
 ] as const)("the pause before polling a held key %s", ([, given, expectedMs]) => {
-  const tally = countVote(startTally(withoutSpares(1, 1), instant(0)), 0, {
+  const tally = countVote(startTally(1, 1, instant(0)), 0, {
     kind: "held",
     remainingMs: 10_000,
     holderFence: 7n,
@@ -61,7 +60,7 @@ test.for([
   ([, fence, expectedMs]) => {
     const tally = [7n, fence].reduce(
       (counted, holderFence, i) => countVote(counted, i, { kind: "held", remainingMs: 10_000, holderFence }),
-      startTally(withoutSpares(3, 2), instant(0)),
+      startTally(3, 2, instant(0)),
     );
     const wait = {
       attempts: 30,
@@ -82,7 +81,7 @@ test.for([
   ["hasn't replied yet", undefined, 250],
 ] as const)("a waiter with a ticket pauses accordingly if the third server %s", ([, third, expectedMs]) => {
   const held = { kind: "held", remainingMs: 10_000, holderFence: 7n } as const;
-  const refused = countVote(countVote(startTally(withoutSpares(3, 2), instant(0)), 0, held), 1, held);
+  const refused = countVote(countVote(startTally(3, 2, instant(0)), 0, held), 1, held);
   const tally = third === undefined ? refused : countVote(refused, 2, third);
   const wait = {
     attempts: 30,
@@ -107,7 +106,7 @@ describe("a waiter's next attempt", () => {
 
   /** With one backend, and half of the jitter. */
   function delayMs(wait: Partial<WaitState>, vote: Vote = { kind: "held", remainingMs: undefined }): number {
-    const tally = countVote(startTally(withoutSpares(1, 1), instant(1)), 0, vote);
+    const tally = countVote(startTally(1, 1, instant(1)), 0, vote);
     return backoffMs({ ...BOUNDS, maxSlowPollMs: 5_000 }, tally, { ...WAIT, ...wait }, 0.5);
   }
 

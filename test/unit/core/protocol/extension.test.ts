@@ -7,7 +7,6 @@ import {
   type ExtendVote,
 } from "../../../../src/core/protocol/extension.js";
 import { instant } from "../../../../src/core/protocol/time.js";
-import { withoutSpares } from "../../../../src/core/protocol/quorum.js";
 
 const BEFORE = instant(99);
 const END = instant(100);
@@ -15,8 +14,7 @@ const ENDS = { validUntil: END, confirmBefore: END };
 
 function extension(n: number, quorum: number, ...votes: readonly ExtendVote[]): Extension {
   return {
-    rule: withoutSpares(n, quorum),
-    size: n,
+    quorum,
     ...ENDS,
     votes: Array.from({ length: n }, (_, i) => votes[i]),
   };
@@ -92,14 +90,4 @@ describe("the right to heal", () => {
     expect(mayHeal(confirmed(300), "x", now)).toBe(true);
     expect(mayHeal(confirmed(301), undefined, now)).toBe(true);
   });
-});
-
-test.each<[string, (ExtendVote | undefined)[], string]>([
-  ["can't be revoked by the spares", ["extended", "not-owner", "not-owner"], "failed"],
-  ["waits for the member, although the spares have failed", [undefined, "fault", "fault"], "pending"],
-  ["waits for a spare", ["extended", undefined, "fault"], "pending"],
-  ["succeeds with one spare", ["extended", "extended", "fault"], "extended"],
-])("an extension on one member and two spares %s", (_, votes, expected) => {
-  const rule = { quorum: 1, listMajority: 2, isSpare: [false, true, true] };
-  expect(extensionVerdict({ rule, size: 1, ...ENDS, votes }, BEFORE)).toBe(expected);
 });

@@ -1,7 +1,7 @@
 import { fc } from "../../../tools/fast-check.js";
 import { describe, expect, test } from "vitest";
 import { keyStatus, type KeySighting } from "../../../../src/core/protocol/key-status.js";
-import { withoutSpares, majority } from "../../../../src/core/protocol/quorum.js";
+import { majority } from "../../../../src/core/protocol/quorum.js";
 import { lockOf, sightingOf } from "./sightings.js";
 
 const counter = fc.bigInt({ min: 0n, max: 9n });
@@ -37,7 +37,7 @@ describe("the survey of a key", () => {
   test("names the owner of a held lock and of an orphan only, and the highest counter", () => {
     fc.assert(
       fc.property(scene, ({ seen, quorum }) => {
-        const { state, owner, roles, counter: highest } = keyStatus(seen, withoutSpares(seen.length, quorum));
+        const { state, owner, roles, counter: highest } = keyStatus(seen, quorum);
         expect(owner !== undefined).toBe(state === "held" || state === "orphan");
         seen.forEach((each, i) => {
           if (each.kind !== "locked") return;
@@ -55,8 +55,8 @@ describe("the survey of a key", () => {
         const silent = seen.flatMap((each, i) => (each.kind === "fault" ? [i] : []));
         const index = silent[pick % Math.max(1, silent.length)];
         if (index === undefined) return;
-        const before = keyStatus(seen, withoutSpares(seen.length, quorum));
-        const after = keyStatus(seen.with(index, answer), withoutSpares(seen.length, quorum));
+        const before = keyStatus(seen, quorum);
+        const after = keyStatus(seen.with(index, answer), quorum);
         if (before.state === "held") expect(after.owner).toBe(before.owner);
         if (before.state === "free" || before.state === "orphan" || before.state === "contended") {
           expect(after.state).not.toBe("held");
@@ -75,28 +75,8 @@ test.each([
   ["a?.", "unknown", ["possible-holder", undefined, undefined]],
   ["aab?.", "unknown", ["possible-holder", "possible-holder", "orphan", undefined, undefined]],
 ])("the key %s is %s", (letters, state, roles) => {
-  const rule = withoutSpares(letters.length, majority(letters.length));
-  expect(keyStatus(letters.split("").map(sightingOf), rule)).toMatchObject({ state, roles });
-});
-
-test.each([
-  ["a lock on the member is held", "a..", "held"],
-  ["a silent member may have a holder", "?..", "unknown"],
-  ["a lock on one spare is an orphan", ".a.", "orphan"],
-  ["a lock on both spares may be another membership's", ".aa", "unknown"],
-])("with one member and two spares, %s", (_, letters, state) => {
-  const rule = { quorum: 1, listMajority: 2, isSpare: [false, true, true] };
-  expect(keyStatus(letters.split("").map(sightingOf), rule).state).toBe(state);
-});
-
-test("an unlisted member doesn't count towards the majority of the list", () => {
-  const rule = { quorum: 2, listMajority: 2, isSpare: [false, false, true] };
-  expect(keyStatus("..a?".split("").map(sightingOf), rule).state).toBe("orphan");
-});
-
-test("only the holder is reported as one, even if a majority of the list has another owner", () => {
-  const rule = { quorum: 1, listMajority: 2, isSpare: [false, true, true] };
-  expect(keyStatus("abb".split("").map(sightingOf), rule).roles).toEqual(["holder", "orphan", "orphan"]);
+  const quorum = majority(letters.length);
+  expect(keyStatus(letters.split("").map(sightingOf), quorum)).toMatchObject({ state, roles });
 });
 
 test.each([
@@ -104,5 +84,5 @@ test.each([
   ["held after its counters were raised", [lockOf(5n, 9n, 10), lockOf(5n, 9n, 30)], undefined, 10],
   ["orphaned", [lockOf(5n, 5n, 10)], undefined, 10],
 ])("a key that is %s has the token and the time that a quorum stores", (_, seen, token, remainingMs) => {
-  expect(keyStatus(seen, withoutSpares(3, 2))).toMatchObject({ token, remainingMs });
+  expect(keyStatus(seen, 2)).toMatchObject({ token, remainingMs });
 });

@@ -1,12 +1,5 @@
 import { describe, expect, test } from "vitest";
-import {
-  isQuorum,
-  majority,
-  overlap,
-  backendsNeeded,
-  isEnough,
-  membersOnly,
-} from "../../../../src/core/protocol/quorum.js";
+import { isQuorum, majority, overlap } from "../../../../src/core/protocol/quorum.js";
 
 describe("the majority", () => {
   test("is more than half: 1, 2, 2, 3, 3, 4, 4 of 1 to 7", () => {
@@ -34,22 +27,5 @@ describe("the overlap", () => {
     expect(overlap(3, 4) - 1).toBe(1);
     expect(overlap(4, 5) - 1).toBe(2);
     expect(overlap(2, 3) - 1).toBe(0);
-  });
-});
-
-describe("with two of three members and four spares", () => {
-  const rule = { quorum: 2, listMajority: 4, isSpare: [false, false, false, true, true, true, true] };
-  const isYes = (letter: string): boolean => letter === "y";
-
-  test.each([
-    ["a quorum and a majority of the list are enough", "yy.yy..", true],
-    ["the members alone are not enough", "yyy....", false],
-    ["spares don't replace a member", "y..yyyy", false],
-  ])("%s", (_, votes, expected) => {
-    expect(isEnough(rule, votes.split(""), isYes)).toBe(expected);
-  });
-
-  test("a lock needs four backends, unless the members decide alone", () => {
-    expect([rule, membersOnly(rule)].map(backendsNeeded)).toEqual([4, 2]);
   });
 });

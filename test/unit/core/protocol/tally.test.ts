@@ -12,15 +12,10 @@ import {
   startTally,
   toRelease,
   verdict,
-  votesStillCount,
-  withStanding,
   type Tally,
   type Vote,
-  type Electorate,
 } from "../../../../src/core/protocol/tally.js";
 import { instant } from "../../../../src/core/protocol/time.js";
-import { withoutSpares } from "../../../../src/core/protocol/quorum.js";
-import { initialMembership } from "../../../../src/core/protocol/membership.js";
 
 const granted = (fence: bigint): Vote => ({ kind: "granted", fence });
 const held = (remainingMs?: number): Vote => ({ kind: "held", remainingMs });
@@ -32,15 +27,12 @@ const END = instant(100);
 
 /** A round of n backends, valid until 100, in which the first ones answered so. */
 function roundOf(n: number, quorum: number, ...votes: readonly Vote[]): Tally {
-  return votes.reduce(
-    (tally, vote, i) => countVote(tally, i, vote),
-    startTally(withoutSpares(n, quorum), END),
-  );
+  return votes.reduce((tally, vote, i) => countVote(tally, i, vote), startTally(n, quorum, END));
 }
 
 test("begins with nothing known of any backend", () => {
   const nothing = [undefined, undefined, undefined];
-  expect(startTally(withoutSpares(3, 2), END)).toMatchObject({ votes: nothing, token: undefined });
+  expect(startTally(3, 2, END)).toMatchObject({ votes: nothing, token: undefined });
 });
 
 describe("the verdict", () => {
@@ -77,7 +69,7 @@ describe("the verdict", () => {
     const all = roundOf(3, 2, granted(7n), granted(7n), granted(7n));
     expect(verdict(all, instant(99.999))).toBe("won");
     expect(verdict(all, END)).toBe("lost");
-    expect(verdict(startTally(withoutSpares(3, 2), END), END)).toBe("lost");
+    expect(verdict(startTally(3, 2, END), END)).toBe("lost");
   });
 });
 
@@ -175,7 +167,7 @@ describe("the reason of a refusal", () => {
   });
 
   test("is no-quorum when nobody answered in time", () => {
-    expect(failureReason(giveUp(startTally(withoutSpares(3, 2), END)))).toBe("no-quorum");
+    expect(failureReason(giveUp(startTally(3, 2, END)))).toBe("no-quorum");
     expect(failureReason(roundOf(3, 2, granted(7n), granted(7n)))).toBe("no-quorum");
   });
 });
@@ -194,7 +186,7 @@ describe("when a quorum may be free", () => {
 
   test("is unknown when too few said anything", () => {
     expect(freeInMs(roundOf(3, 2, held(50), held(), fault))).toBeUndefined();
-    expect(freeInMs(startTally(withoutSpares(3, 2), END))).toBeUndefined();
+    expect(freeInMs(startTally(3, 2, END))).toBeUndefined();
   });
 
   test("is not derived from a key that is reserved for a called waiter", () => {
@@ -219,9 +211,7 @@ describe("a misuse", () => {
 
   test("is a broken invariant: an answer of no known kind", () => {
     const raising = raiseSent(roundOf(2, 2, granted(7n), granted(8n)), 0);
-    expect(() => countVote(startTally(withoutSpares(1, 1), END), 0, { kind: "other" } as never)).toThrow(
-      InvariantError,
-    );
+    expect(() => countVote(startTally(1, 1, END), 0, { kind: "other" } as never)).toThrow(InvariantError);
     expect(() => countRaise(raising, 0, "other" as never)).toThrow(InvariantError);
   });
 
@@ -231,53 +221,10 @@ describe("a misuse", () => {
   });
 });
 
-describe("with one member and two spares", () => {
-  const start = (): Tally => startTally({ quorum: 1, listMajority: 2, isSpare: [false, true, true] }, END);
-
-  test("a spare's grant completes the majority, but its fence doesn't set the token", () => {
-    const tally = countVote(countVote(start(), 1, granted(9n)), 0, granted(5n));
-    expect([tally.token, verdict(tally, BEFORE)]).toEqual([5n, "won"]);
-  });
-
-  test("a spare's refusal is no grant", () => {
-    expect(verdict(countVote(countVote(start(), 1, held()), 0, granted(5n)), BEFORE)).toBe("pending");
-  });
-
-  test("a backend can turn out to be a member, but only before it has voted", () => {
-    expect(withStanding(start(), 1, false).rule.isSpare).toEqual([false, false, true]);
-    expect(withStanding(countVote(start(), 1, granted(9n)), 1, false).rule).toEqual(start().rule);
-  });
-});
-
-test("the token stays fixed when a second quorum has granted", () => {
-  const rule = { quorum: 1, listMajority: 1, isSpare: [false, true] };
-  expect(countVote(countVote(startTally(rule, END), 0, granted(5n)), 1, granted(9n)).token).toBe(5n);
-});
-
 test("an attempt that had its quorum doesn't predict when the key is free", () => {
   expect(freeInMs(roundOf(1, 1, granted(5n)))).toBeUndefined();
 });
 
 test("a backend that hasn't replied is presumed to be free after the given time", () => {
   expect(freeInMs(roundOf(3, 2, held(10)), [0, 30, 20])).toBe(20);
-});
-
-describe("earlier votes", () => {
-  const membership = initialMembership("n", { ids: ["a", "b", "c"], quorum: 2 });
-  const electorate: Electorate = { membership, quorum: 2, possibleMembers: 3, twins: 0 };
-
-  test.each<[string, Partial<Electorate>]>([
-    ["the membership has changed", { membership: { ...membership, changeId: "y" } }],
-    ["the membership is no longer known", { membership: undefined }],
-    ["the quorum has grown", { quorum: 3 }],
-    ["too few members are left", { possibleMembers: 1 }],
-    ["two endpoints turn out to be one member", { twins: 0b11 }],
-  ])("don't count if %s", (_, change) => {
-    expect(votesStillCount(roundOf(3, 2), electorate, { ...electorate, ...change })).toBe(false);
-  });
-
-  test("survive the first membership, and the discovery of a spare", () => {
-    expect(votesStillCount(roundOf(3, 2), { ...electorate, membership: undefined }, electorate)).toBe(true);
-    expect(votesStillCount(roundOf(3, 2), electorate, { ...electorate, possibleMembers: 2 })).toBe(true);
-  });
 });

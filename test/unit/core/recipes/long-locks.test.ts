@@ -92,19 +92,6 @@ describe("a long lock", () => {
     expect(await takenAfterS(stage, rival)).toBe(0);
   });
 
-  test("on a quarantined server that then goes down blocks the others for one quarantine, not for its TTL", async () => {
-    const { stage, locker, process } = await started();
-    await stage.wait(locker.acquire("k", { ttlMs: 3_600_000 }));
-    process.crash();
-    for (const backend of [1, 2]) await stage.session(backend).forceRelease("k");
-    const rival = stage.client(SETTINGS);
-    await stage.wait(rival.locker.admin.quarantine("b1"));
-
-    expect((await stage.wait(tryWithDetails(rival.locker, "k"))).acquired).toBe(false);
-    rival.links[0]?.hang();
-    expect(await takenAfterS(stage, rival.locker)).toBeLessThan(36);
-  });
-
   test("is revoked by a forced release", async () => {
     const { stage, locker, rival } = await started();
     const lease = await stage.wait(locker.acquire("k", { ttlMs: TTL_MS }));

@@ -222,7 +222,7 @@ describe("a semaphore", () => {
       clockBounds: resolved.clockBounds,
       endpoints: [],
       closing: NEVER,
-      membership: { areEnough: () => false },
+      servers: { areEnough: () => false },
       drain: new Drain(NEVER, NEVER),
       fairnessPause: new FairnessPause(system, () => false),
     };

@@ -48,7 +48,7 @@ async function setUp(
     monotonicMs: () => state.nowMs,
   });
   const other = openSession(backend, DEPLOYMENT);
-  await putInService(other);
+  await putInService(other, DEPLOYMENT);
 
   const holdReads = (): (() => void) => {
     let open = (): void => undefined;
@@ -129,7 +129,7 @@ describe("concurrent operations", () => {
   test("replace a lost metadata record only once", async () => {
     const { backend, session, state } = await setUp("counted");
     backend.restart("lost");
-    expect(await acquireAll(session)).toEqual(KEYS.map(() => "quarantined"));
+    expect(await acquireAll(session)).toEqual(KEYS.map(() => "blank"));
     expect(state.requests.filter((request) => request === "swapMetadata")).toHaveLength(1);
   });
 
@@ -140,7 +140,7 @@ describe("concurrent operations", () => {
     await drain();
 
     backend.restart("lost");
-    await putInService(other);
+    await putInService(other, DEPLOYMENT);
     const openNewer = holdReads();
     const newer = acquire(session, "newer");
     await drain();

@@ -5,6 +5,7 @@ import { HeldLocks } from "../../../../src/core/store/held-locks.js";
 import { openSession } from "../../../../src/core/store/session.js";
 import type { Store } from "../../../../src/core/store/store.js";
 import { DEPLOYMENT } from "../../../conformance/virtual-context.js";
+import { putInService } from "../../../tools/kit.js";
 
 const TTL_MS = 1_000;
 
@@ -71,6 +72,7 @@ describe("a release on a store without a fast path", () => {
       monotonicMs: () => clock.nowMs,
     });
     const request = { key: "k", owner: "alice", ttlMs: TTL_MS, proposal: 1_000_000n };
+    await putInService(session, deployment);
     await session.acquire(request);
     const release = async () => {
       calls.length = 0;

@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 import type { Read } from "../../../../src/core/store/store.js";
 import { MetadataReader } from "../../../../src/core/store/metadata-reader.js";
 import { formatMetadata, parseMetadata } from "../../../../src/core/protocol/metadata.js";
+import { listOf, stampOf } from "../../../../src/core/protocol/stamp.js";
 import { ANY_DEPLOYMENT } from "../locker/stage.js";
 
 const NOW_MS = 1_000;
@@ -22,10 +23,11 @@ test("a missing metadata record, or one from another incarnation, is replaced by
   const [first, second] = [metadataReader.read(readOf()), metadataReader.read(readOf())];
   expect([first.isStored, second.isStored]).toEqual([false, false]);
   expect(first.metadata.incarnation).not.toBe(second.metadata.incarnation);
-  const installed = formatMetadata({ ...first.metadata, membership: "one/2.0/a/a.b.c/2" });
-  const elsewhere = metadataReader.read(readOf(installed, { origin: "elsewhere" }));
+  const stamp = stampOf(listOf(ANY_DEPLOYMENT));
+  const stamped = formatMetadata({ ...first.metadata, stamp });
+  const elsewhere = metadataReader.read(readOf(stamped, { origin: "elsewhere" }));
   expect(elsewhere.isStored).toBe(false);
-  expect(elsewhere.metadata.membership).toBe("one/2.0/a/a.b.c/2");
+  expect(elsewhere.metadata.stamp).toEqual(stamp);
   expect(elsewhere.metadata.incarnation).not.toContain(second.metadata.incarnation.split(".").at(-1));
 });
 
@@ -49,18 +51,9 @@ test("a metadata record of this incarnation is kept, and its identity is the sam
   });
 });
 
-test.each(["incarnation", "membership", "pending"])(
-  "the identity follows a change of the field %s alone",
-  (field) => {
-    const metadataReader = reader();
-    const { metadata } = metadataReader.read(readOf());
-    metadataReader.identityOf(metadata, readOf());
-    expect(metadataReader.identityOf({ ...metadata, [field]: "new" }, readOf())).toHaveProperty(field, "new");
-  },
-);
-
-test("a quarantine whose record doesn't state its length has that of the deployment", () => {
-  const { metadata } = reader().read(readOf());
-  const quarantine = reader().quarantine({ ...metadata, quarantineMs: undefined }, readOf());
-  expect(quarantine?.quarantineMs).toBe(ANY_DEPLOYMENT.quarantineMs);
+test("the identity follows a new incarnation", () => {
+  const metadataReader = reader();
+  const { metadata } = metadataReader.read(readOf());
+  metadataReader.identityOf(metadata, readOf());
+  expect(metadataReader.identityOf({ ...metadata, incarnation: "new" }, readOf()).incarnation).toBe("new");
 });

@@ -10,7 +10,7 @@ import { ALICE, grant, putInService } from "../../../tools/kit.js";
 
 /** Every kind of request, alone and in a batch. `round` makes the names new. */
 async function useEverything(session: BackendSession, round: number): Promise<void> {
-  await putInService(session);
+  await putInService(session, DEPLOYMENT);
   for (const count of [1, 3]) {
     const uses = Array.from({ length: count }, async (_, i) => {
       const key = `${round}-${count}-${i}`;

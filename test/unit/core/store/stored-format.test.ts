@@ -8,15 +8,15 @@ import { hashedKey } from "../../../../src/backends/shared/hashed-key.js";
 import { formatRecord, recordIn } from "../../../../src/core/store/record-text.js";
 import { fencingHeaders } from "../../../../src/guard/http.js";
 import { redisMarkKey } from "../../../../src/guard/redis.js";
-import { addressIdsOf } from "../../../../src/core/locker/endpoint/address-ids.js";
+import { shortHash } from "../../../../src/core/locker/short-hash.js";
+import { resolveOptions } from "../../../../src/core/options/locker.js";
+import { memory } from "../../../../src/backends/memory.js";
 import { formatDetached } from "../../../../src/core/locker/hold/detached-lock.js";
-import { formatMembership, parseMembership } from "../../../../src/core/protocol/membership.js";
 import { formatMetadata, parseMetadata } from "../../../../src/core/protocol/metadata.js";
 import { longTtlMark, ownerSuffix } from "../../../../src/core/protocol/owner.js";
 import { addressOf, serverAt } from "../../../../src/core/store/address.js";
 import type { Locker } from "../../../../src/index.js";
-import { DEPLOYMENT } from "../../../conformance/virtual-context.js";
-import { createStage } from "../locker/stage.js";
+import { ANY_DEPLOYMENT, createStage } from "../locker/stage.js";
 
 const SLOTS = Array.from({ length: 16 }, (_, i) => `k#slot-${i + 1}`);
 const noWork = (): void => undefined;
@@ -33,7 +33,7 @@ test.each<[string, (locker: Locker) => Promise<unknown>, readonly string[]]>([
 ])("%s locks the same keys as ever", async (_, use, keys) => {
   const stage = createStage({ n: 1 });
   const backend = stage.memoryBackends[0] ?? expect.fail("no backend");
-  const store = { ...backend.open(DEPLOYMENT), fast: undefined, batches: undefined };
+  const store = { ...backend.open(ANY_DEPLOYMENT), fast: undefined, batches: undefined };
   const write = vi.spyOn(store, "write");
   Object.assign(backend, { open: () => store });
 
@@ -53,45 +53,42 @@ test("derives the same names and texts as ever", () => {
   expect(fencingHeaders({ key: "a b", token: 7 })).toEqual({ "Fencing-Key": "a%20b", "Fencing-Token": "7" });
 });
 
-test("derives the same member ids as ever for remote, local and shared addresses", () => {
-  const backends = ["a.internal", "127.0.0.1", "pooler", "pooler"].map((host, i) => ({
-    kind: "postgres",
-    name: `db-${i}`,
-    address: addressOf({ server: serverAt({ host, port: 5432 }), namespace: ["locks"] }),
-  }));
-  expect(addressIdsOf(backends, "web-1")).toEqual(["e9e66dd4", "15ea88f9", "59808a83", "64b43a0c"]);
-});
-
-test("reads and writes every field of a metadata record", () => {
-  const text =
-    "ql1 v.run.0.c0ffee 30000 9000 d/2.0/a/a/1 d/3.c/pending/a.b/2/was:a 7 length=33000 before=e startup";
-  const metadata = {
-    incarnation: "v.run.0.c0ffee",
-    maxValidityMs: 30_000,
-    quarantinedUntil: 9_000,
-    membership: "d/2.0/a/a/1",
-    pending: "d/3.c/pending/a.b/2/was:a",
-    ballot: 7n,
-    quarantineMs: 33_000,
-    deploymentBefore: "e",
-    isStartup: true,
-  } as const;
-  expect([parseMetadata(text), formatMetadata(metadata)]).toEqual([metadata, text]);
-});
-
-test("reads and writes every field of a membership", () => {
-  const text = "d/3.c/b~/a.b~/2/was:a/a=x.b~=y";
-  const membership = {
-    deploymentId: "d",
-    version: 3,
-    changeId: "c",
-    self: "b~",
-    ids: ["a", "b~"],
-    quorum: 2,
-    previous: [["a"]],
-    addresses: { a: "x", "b~": "y" },
+test("derives the same lists as ever, on any host", () => {
+  const listOf = (...hosts: readonly string[]) => {
+    const backends = hosts.map((host, i) => ({
+      ...memory({ name: `db-${i}` }),
+      address: addressOf({ server: serverAt({ host, port: 5432 }), namespace: ["app", "my locks;"] }),
+    }));
+    return resolveOptions({ backends }).deployment.list;
   };
-  expect([parseMembership(text), formatMembership(membership)]).toEqual([membership, text]);
+  expect(listOf("b.internal", "127.0.0.1", "A.internal")).toEqual({
+    id: "0a5af5f8a2fb",
+    servers: ["a.internal", "b.internal", "localhost"].map((host) => `${host}:5432/app/my?locks?`),
+    durable: 0,
+    quorum: 2,
+  });
+  expect(listOf("a.internal").id).toBe("single");
+  expect(listOf("x".repeat(300)).servers).toEqual([`${"x".repeat(200)}~7cdf7b86ed98`]);
+  expect(shortHash("v.run.0.c0ffee", 16)).toBe("217394a3018aa59c");
+});
+
+test.each([
+  ["blank", undefined],
+  ["1a2b/1/2/30000 a:1/ql;b:1/ql;c:1/ql f1;f2", { founders: ["f1", "f2"], isRetired: false }],
+  ["1a2b/1/2/30000 a:1/ql;b:1/ql;c:1/ql -", { founders: [], isRetired: false }],
+  ["1a2b/1/2/30000 a:1/ql;b:1/ql;c:1/ql retired", { founders: [], isRetired: true }],
+])("reads and writes every field of a metadata record with the stamp %s", (stampText, state) => {
+  const text = `ql1 v.run.0.c0ffee 9000 33000 ${stampText}`;
+  const list = {
+    id: "1a2b",
+    servers: ["a:1/ql", "b:1/ql", "c:1/ql"],
+    durable: 1,
+    quorum: 2,
+    maxValidityMs: 30_000,
+  };
+  const stamp = state && { ...list, ...state };
+  const metadata = { incarnation: "v.run.0.c0ffee", quarantinedUntil: 9_000, quarantineMs: 33_000, stamp };
+  expect([parseMetadata(text), formatMetadata(metadata)]).toEqual([metadata, text]);
 });
 
 test("reads and writes every field of a lock record, and refuses any other", () => {

@@ -5,7 +5,7 @@ import { createLocker } from "../../../../../src/index.js";
 import type { Endpoint } from "../../../../../src/core/locker/endpoint/endpoint.js";
 import { voteReport } from "../../../../../src/core/locker/endpoint/vote-report.js";
 import type { AcquireReply, Backend } from "../../../../../src/core/store/backend.js";
-import { createStage, makeVolatile, startedClient, startedStage } from "../stage.js";
+import { createStage, startedClient, startedStage } from "../stage.js";
 
 const RECENT_FAULT_MS = 5_000;
 const MAX_FAULT_MS = 900_000;
@@ -34,7 +34,6 @@ test.each([
 /** The first backend has lost its data. The locker has just seen its quarantine. */
 async function inQuarantine() {
   const stage = createStage();
-  makeVolatile(stage);
   const { locker } = await startedClient(stage, { waitMs: 120_000 });
   stage.memoryBackends[0]?.restart("lost");
   await stage.wait(locker.withLock("key", () => undefined));

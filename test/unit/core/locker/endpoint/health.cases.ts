@@ -11,7 +11,7 @@ import { createStage, startedClient } from "../stage.js";
 
 const LONG = { ttlMs: 600_000, maxValidityMs: 600_000 };
 /** Long enough for every request to a hung server to fail. */
-export const SETTLE_MS = 2_500;
+export const SETTLE_MS = 3_500;
 const CALLS = ["lock", "checkReadiness", "wait", "extend", "inspect", "idle"] as const;
 
 /** The client holds "mine", and a rival holds "theirs". The first backend is the one that fails. */

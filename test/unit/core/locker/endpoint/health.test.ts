@@ -41,7 +41,8 @@ test.for([
     server.ailment = ailment;
     await play("lock");
     server.ailment = undefined;
-    await stage.time.advance(ms - SETTLE_MS - 1_000);
+    await play("inspect");
+    await stage.time.advance(ms - 2 * SETTLE_MS - 1_000);
     expect(state()).toBe("faulty");
     await stage.time.advance(2_000);
     expect(state()).toBe("unknown");

@@ -112,11 +112,6 @@ describe("releaseDetached", () => {
     expect([await wait(client().locker.releaseDetached(text)), await copies()]).toEqual(["not-owner", 3]);
   });
 
-  test("only counts members, even as the first call of a process", async () => {
-    const { lease, client, wait } = await setUp({ of: [2] });
-    expect(await wait(client().locker.releaseDetached(await wait(lease.detach())))).toBe("released");
-  });
-
   test("isn't delayed by a minority that hangs", async () => {
     const { lease, client, wait, lasting, copies } = await setUp();
     const worker = client();

@@ -9,14 +9,7 @@ import { findLocks, locksStatus } from "../../../../../src/operator/diagnosis/lo
 import { diagnose } from "../../../../../src/operator/diagnosis/diagnose.js";
 import { conditionsOf, outageOf } from "../../../../../src/operator/diagnosis/outage.js";
 import type { FaultyBackend } from "../../../../../src/testing/index.js";
-import {
-  ANY_DEPLOYMENT,
-  createStage,
-  startedClient,
-  warmSpares,
-  startedStage,
-  type Stage,
-} from "../stage.js";
+import { ANY_DEPLOYMENT, startedStage, type Stage } from "../stage.js";
 
 const SLOW_LOGIN = stuckDialFault("b1", "still waiting for the login", undefined);
 const WRONG_PASSWORD = new BackendError("BACKEND_AUTH", { backend: "b1", detail: "wrong password" });
@@ -146,27 +139,4 @@ test.for<[string, (stage: Stage, link: FaultyBackend) => unknown, readonly strin
   expect([checked?.state, locker.status().backends[0]?.state, conditionsOf(locker)[0]?.vote]).toEqual(
     expected,
   );
-});
-
-test("status() doesn't call a listed server of another deployment a voter", async () => {
-  const stage = createStage({ n: 2 });
-  await startedClient(stage, { of: [0] });
-  await warmSpares(stage, {});
-  const { locker } = await startedClient(stage);
-  await stage.time.advance(5_000);
-  await startedClient(stage, { of: [1] });
-
-  await stage.wait(locker.admin.checkHealth());
-  expect(locker.status().backends.map(({ state }) => state)).toEqual(["voting", "faulty"]);
-});
-
-test("a member that another deployment has taken doesn't count towards the quorum", async () => {
-  const stage = createStage();
-  const { locker } = await startedClient(stage);
-  stage.memoryBackends[0]?.restart("lost");
-  await startedClient(stage, { of: [0] });
-
-  const report = diagnose(await stage.wait(locker.admin.checkHealth()), ANY_DEPLOYMENT, new Map());
-  expect(report.votes).toBe(2);
-  expect(outageOf(locker)?.text).toContain("2 of 3 voting");
 });

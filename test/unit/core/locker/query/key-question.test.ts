@@ -4,10 +4,8 @@ import { createLocker, type Locker } from "../../../../../src/index.js";
 import {
   ANY_DEPLOYMENT,
   createStage,
-  makeVolatile,
   startedClient,
   startedStage,
-  warmSpares,
   type Client,
   type Stage,
 } from "../stage.js";
@@ -146,26 +144,6 @@ test("says when enough quarantines will have ended", async () => {
   expect(await stage.wait(locker.isLocked("k"))).toBe(false);
 });
 
-test("needs a majority of its own list, and counts spares towards it", async () => {
-  const stage = createStage();
-  await startedClient(stage, { of: [0] });
-  await warmSpares(stage, {});
-  const { locker, links } = stage.client();
-  expect(await stage.wait(locker.isLocked("k"))).toBe(false);
-  links[1]?.kill();
-  expect(await stage.wait(locker.isLocked("k"))).toBe(false);
-  links[2]?.kill();
-  expect((await stage.error(locker.isLocked("k"))).code).toBe("NO_QUORUM");
-});
-
-test("answers beside a spare that no client has used yet, and leaves it empty", async () => {
-  const stage = createStage({ n: 4 });
-  await startedClient(stage, { of: [0, 1, 2] });
-  const page = stage.client();
-  expect(await stage.wait(page.locker.isLocked("k"))).toBe(false);
-  expect(writesOf(page)).toBe(0);
-});
-
 test("doesn't take a short list for a quorum", async () => {
   const { stage } = await startedStage();
   expect((await stage.error(stage.client({ of: [0] }).locker.isLocked("k"))).code).toBe(
@@ -210,9 +188,8 @@ describe("on empty backends", () => {
     expect(new Set(await stage.wait(Promise.all(answers)))).toEqual(new Set([false]));
   });
 
-  test("gives a holder the time to repair them after a flush", async () => {
+  test("rejects after a restart of all of them under a holder", async () => {
     const stage = createStage();
-    makeVolatile(stage);
     const { locker } = await startedClient(stage, { waitMs: 10_000 });
     await stage.wait(locker.acquire("k", { ttlMs: 30_000 }));
     for (const backend of stage.memoryBackends) backend.restart("lost");
@@ -221,10 +198,9 @@ describe("on empty backends", () => {
 
   test("rejects for as long as a lease from before their restart may be valid", async () => {
     const stage = createStage();
-    makeVolatile(stage, { showsRestarts: true });
     for (const backend of stage.memoryBackends) backend.restart("lost");
     const page = stage.client();
-    expect((await stage.error(page.locker.isLocked("k"))).message).toContain("quorum-lock init");
+    expect((await stage.error(page.locker.isLocked("k"))).message).toContain("may have lost locks");
     await stage.time.advance(ANY_DEPLOYMENT.quarantineMs);
     expect([await stage.wait(page.locker.isLocked("k")), writesOf(page)]).toEqual([false, 0]);
   });

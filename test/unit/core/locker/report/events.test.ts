@@ -27,7 +27,6 @@ describe("events", () => {
     const lease = await stage.wait(first.locker.acquire("key", { keepAlive: false }));
     const { ownerHash } = lease.toJSON();
     const ofLease = { key: "key", token: lease.token, ownerHash, label: "web 1" };
-    expect(first.events("backendBootstrapped")[0]).toEqual({ backend: "b1" });
     expect(first.events("acquired")).toEqual([
       {
         ...ofLease,
@@ -257,7 +256,12 @@ describe("the logger", () => {
 
     expect(story()).toEqual([
       expect.stringMatching(/^backend b1 failed: connection refused; check that the server is running/),
-      ...(losesData ? [expect.stringMatching(/^backend b1 is quarantined for [\dms]+: .*restart/)] : []),
+      ...(losesData
+        ? [
+            "backend b1 was blank, and has been stamped",
+            expect.stringMatching(/^backend b1 is quarantined for [\dms]+: .*restart/),
+          ]
+        : []),
       "backend b1 is voting again",
     ]);
   });
@@ -289,7 +293,7 @@ describe("the logger", () => {
     expect(
       lines
         .map(({ fields }) => fields["event"])
-        .filter((name) => name !== "atRisk")
+        .filter((name) => name !== "atRisk" && name !== "backendStamped")
         .toSorted(),
     ).toEqual(
       heard

@@ -4,7 +4,7 @@ import type { Logger, Warning } from "../../../../../src/index.js";
 import { Reporter } from "../../../../../src/core/locker/report/reporter.js";
 import { processSystem } from "../../../../../src/core/locker/time/system.js";
 
-const WARNING: Warning = { code: "SECOND_HOLDER", message: "two holders", key: "a" };
+const WARNING: Warning = { code: "LONG_WAIT", message: "two holders", key: "a" };
 
 function reporterWith(logger?: Logger): { reporter: Reporter; printed: Warning[] } {
   const printed: Warning[] = [];
@@ -28,7 +28,7 @@ test("a logger gets the code and the subject instead", () => {
   const { reporter, printed } = reporterWith({ debug: log, info: log, warn: log, error: log });
   reporter.warn(WARNING);
   expect([lines, printed]).toEqual([
-    [[{ event: "warning", code: "SECOND_HOLDER", key: "a" }, "two holders"]],
+    [[{ event: "warning", code: "LONG_WAIT", key: "a" }, "two holders"]],
     [],
   ]);
 });

@@ -313,7 +313,7 @@ describe("a late extension", () => {
   test("delays the release, so that it cannot bring back the released lock", async () => {
     const { stage, locker, links } = await startedStage();
     const lease = await stage.wait(locker.acquire("key"));
-    const before = links[0]?.calls.release ?? 0;
+    const before = links.map(({ calls }) => calls.release);
     for (const link of links) link.setDelay({ toMs: [50, 50], backMs: [5, 5] });
     const extending = lease.extend();
     extending.catch(() => undefined);
@@ -321,10 +321,12 @@ describe("a late extension", () => {
     for (const link of links) link.setDelay(QUICK);
     const releasing = lease.release();
     await stage.time.advance(40);
-    expect(links.map(({ calls }) => calls.release)).toEqual([before, before, before]);
+    expect(links.map(({ calls }) => calls.release)).toEqual(before);
     expect(await stage.wait(releasing)).toBe("released");
     // The extension to the third backend is only answered after the release, which is therefore repeated.
-    expect(links.map(({ calls }) => calls.release - before).sort((a, b) => a - b)).toEqual([1, 1, 2]);
+    expect(links.map(({ calls }, i) => calls.release - (before[i] ?? 0)).sort((a, b) => a - b)).toEqual([
+      1, 1, 2,
+    ]);
     expect((await stage.error(extending)).code).toBe("LEASE_LOST");
     await stage.time.advance(100);
     expect(await stage.owners("key")).toEqual([undefined, undefined, undefined]);

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import type { LockHeldError } from "../../../../../src/index.js";
-import { createStage, startedClient, startedStage } from "../stage.js";
+import { createStage, wipe, startedClient, startedStage } from "../stage.js";
 import { tryWithDetails } from "../../../../tools/try-with-details.js";
 import type { Locker } from "../../../../../src/core/api/locker.js";
 
@@ -91,8 +91,9 @@ describe("acquire", () => {
         if (trouble === "half-fresh") for (const link of links) link.loseReplies(0.4);
         const outcome = await stage.lasting(locker.acquire("key", { waitMs }));
         const isAnswered = trouble === "held" || trouble === "dead" || trouble === "quarantined";
-        // With a TTL of a second, an attempt may take 500 ms. After a bootstrap, the five seconds start over.
-        const extraMs = isAnswered ? 50 : fresh ? 15_000 : 5_500;
+        // With a TTL of a second, an attempt may take 500 ms. After a survey, the five seconds start over.
+        const surveyMs = trouble === "quarantined" ? 50 : 0;
+        const extraMs = isAnswered ? 50 + surveyMs : fresh ? 15_000 : 5_500;
         expect(outcome, trouble).toBeLessThanOrEqual(waitMs + extraMs);
       }
     },
@@ -136,7 +137,8 @@ describe("acquire", () => {
 
   test("sends no release to backends that replied that they are quarantined", async () => {
     const stage = createStage();
-    const { locker, links } = stage.client({ restartGuard: "strict" });
+    wipe(stage);
+    const { locker, links } = stage.client();
     await stage.error(locker.acquire("key", { waitMs: 300 }));
     for (const { calls } of links) expect(calls.read).toBeGreaterThan(2);
     // Two replies out of three settle a lost attempt.
@@ -198,7 +200,7 @@ describe("an AbortSignal", () => {
     expect(stage.time.trueMs()).toBe(abortedAt);
   });
 
-  test("ends a bootstrap at once", async () => {
+  test("ends the wait for a survey at once", async () => {
     const stage = createStage();
     const { locker, links } = stage.client({ ttlMs: 10_000 });
     for (const link of links) link.setDelay({ toMs: [5, 5], backMs: [5, 5] });
@@ -208,8 +210,7 @@ describe("an AbortSignal", () => {
     await stage.time.advance(46);
     for (const link of links) link.hang();
     await stage.time.advance(10);
-    // One write creates the metadata record, and one is the bootstrap.
-    expect(links.map(({ calls }) => calls.swapMetadata)).toEqual([2, 2, 2]);
+    expect(links.map(({ calls }) => calls.acquire)).toEqual([0, 0, 0]);
     const abortedAt = stage.time.trueMs();
     controller.abort();
     expect((await stage.error(acquiring)).code).toBe("ABORTED");
@@ -269,7 +270,12 @@ describe("a call that doesn't wait", () => {
     if (trouble === "dead") for (const link of links) link.kill();
     if (trouble === "restarted") for (const backend of stage.memoryBackends.slice(1)) backend.restart("lost");
     const refusal = await stage.wait(tryWithDetails(locker, "key"));
-    expect(refusal).toMatchObject({ acquired: false, reason, key: "key", attempts: 1 });
+    expect(refusal).toMatchObject({
+      acquired: false,
+      reason,
+      key: "key",
+      attempts: trouble === "restarted" ? 2 : 1,
+    });
     if (refusal.acquired) return;
     expect(refusal.votes).toHaveLength(3);
     expect(refusal.error.votes).toBe(refusal.votes);

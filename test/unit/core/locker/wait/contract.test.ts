@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { BackendError, type Locker, type QuorumLockError } from "../../../../../src/index.js";
 import type { Backend } from "../../../../../src/core/store/backend.js";
-import { createStage, makeVolatile, startedClient, type Client, type Stage } from "../stage.js";
+import { createStage, startedClient, type Client, type Stage } from "../stage.js";
 
 const DEFAULTS = { ttlMs: undefined, maxValidityMs: undefined, waitMs: undefined } as const;
 const job = (): string => "ran";
@@ -174,10 +174,9 @@ test.each([1, 3])(
 );
 
 test.each([{}, { clockSkewMs: 20_000 }, { driftPpm: 100_000 }, { maxValidityMs: 120_000 }])(
-  "the default wait outlasts the startup wait with %o",
+  "the default wait outlasts a quarantine with %o",
   async (settings) => {
     const stage = createStage();
-    makeVolatile(stage, { showsRestarts: true });
     for (const backend of stage.memoryBackends) {
       Object.assign(backend.capabilities, { lateByMs: 10_000 });
       backend.restart("lost");

@@ -1,6 +1,6 @@
 /** Waiters are served in order of arrival, within a locker and across processes, and without busy polling. */
 import { describe, expect, test } from "vitest";
-import { QuorumLockError, type Lease, type LockHeldError } from "../../../../../src/index.js";
+import { QuorumLockError, type LockHeldError } from "../../../../../src/index.js";
 import { createStage, startedClient, startedStage, type Client, type Stage } from "../stage.js";
 import { tryWithDetails } from "../../../../tools/try-with-details.js";
 
@@ -254,12 +254,10 @@ describe("waiters of several processes", () => {
     // again.
     await stage.session(0).forceRelease("k");
     const before = acquires(clients);
-    const waits = [first, second].map((client) => client.locker.acquire("k"));
+    const waits = [first, second].map((client) => client.locker.withLock("k", () => "ran"));
     await stage.time.advance(5_000);
     expect((acquires(clients) - before) / 3).toBeLessThan(40);
     void lease.release();
-    const next = await stage.wait(waits[0] as Promise<Lease>);
-    await stage.wait(next.release());
-    await stage.wait(waits[1] as Promise<Lease>);
+    expect(await stage.wait(Promise.all(waits))).toEqual(["ran", "ran"]);
   });
 });

@@ -1,7 +1,7 @@
 /** If several calls that don't wait split the votes, one of them still wins. */
 import { expect, test } from "vitest";
 import type { FaultyBackend } from "../../../../../src/testing/index.js";
-import { createStage, startedClient, startedStage, warmSpares, type Client, type Stage } from "../stage.js";
+import { startedClient, startedStage, type Client, type Stage } from "../stage.js";
 import { tryWithDetails } from "../../../../tools/try-with-details.js";
 
 test("a vote that stays split is reported as contention, not as a held lock", async () => {
@@ -122,57 +122,4 @@ test("a backend that was down earlier still gets time for a slow new connection"
   links[2]?.revive();
   setRoundTrip(links[2], 300);
   expect((await stage.wait(tryWithDetails(locker, "job"))).acquired).toBe(true);
-});
-
-/** The first `members` of `n` backends are the members. `old` lists only those. */
-async function withSpares(members: number, n: number) {
-  const stage = createStage({ n });
-  const old = await startedClient(stage, { of: Array.from({ length: members }, (_, i) => i) });
-  await warmSpares(stage, {});
-  return { stage, old };
-}
-
-test.each([
-  { members: 1, n: 2, hosts: 2 },
-  { members: 1, n: 2, hosts: 3 },
-  { members: 1, n: 3, hosts: 5 },
-  { members: 1, n: 3, hosts: 3, dead: 2 },
-  { members: 2, n: 3, hosts: 3 },
-  { members: 3, n: 4, hosts: 3, dead: 0 },
-  { members: 3, n: 6, hosts: 4 },
-])("one of $hosts tries wins if $members of $n backends are members (dead: $dead)", async (setup) => {
-  const { stage } = await withSpares(setup.members, setup.n);
-  const rivals: Client[] = [];
-  for (let i = 0; i < setup.hosts; i++) rivals.push(await startedClient(stage));
-  for (const { links } of rivals) {
-    for (const link of links) link.setDelay({ toMs: [0.2, 8], backMs: [0.2, 8] });
-    if (setup.dead !== undefined) links[setup.dead]?.kill();
-  }
-
-  const skipped = [];
-  for (let round = 0; round < 60; round++) {
-    const tries = rivals.map(({ locker }) =>
-      locker.tryWithLock(`report:${round}`, () => stage.time.sleep(500)),
-    );
-    if (!(await stage.wait(Promise.all(tries))).some(Boolean)) skipped.push(round);
-    await stage.time.advance(1_000);
-  }
-  expect(skipped).toEqual([]);
-});
-
-test("a try needs only one retry to see that a holder which doesn't list the spare has the key", async () => {
-  const { stage, old } = await withSpares(1, 2);
-  const { locker } = await startedClient(stage);
-  await stage.wait(old.locker.acquire("job"));
-  const error = await stage.error(locker.acquire("job", { waitMs: 0 }));
-  expect(error).toMatchObject({ code: "LOCK_HELD", attempts: 2 });
-});
-
-test("a try goes on while only a spare has the same lock", async () => {
-  const { stage } = await withSpares(1, 2);
-  const { locker, links } = await startedClient(stage);
-  for (const link of links) link.setDelay({ toMs: [5, 5], backMs: [5, 5] });
-  // As if a rival had given up, and its release were slow.
-  await stage.session(1).acquire({ key: "job", owner: "rival", ttlMs: 100, proposal: 1n });
-  expect(await stage.wait(locker.tryAcquire("job"))).toBeDefined();
 });

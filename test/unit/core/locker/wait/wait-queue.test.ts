@@ -22,7 +22,7 @@ const REFUSED = { queues: 1, mayHaveGranted: () => false } as unknown as LostAtt
 const TICKETS = 12;
 
 function namesOf(random: number): readonly string[] {
-  const calls = new WaitQueue([LINK], { backendsNeeded: 1 }, { ...processSystem, random: () => random });
+  const calls = new WaitQueue([LINK], 1, { ...processSystem, random: () => random });
   return Array.from({ length: TICKETS }, () => calls.enter("k", processSystem.now())?.ticket(1_000).id ?? "");
 }
 
@@ -95,16 +95,14 @@ describe("a sleep in the queue", () => {
         return undefined as never;
       },
     };
-    void new WaitQueue([LINK], { backendsNeeded: 1 }, system)
-      .enter("k", system.now())
-      ?.sleep(1e-12, NOBODY, REFUSED);
+    void new WaitQueue([LINK], 1, system).enter("k", system.now())?.sleep(1e-12, NOBODY, REFUSED);
     expect(started).toEqual([expect.closeTo(1, 6)]);
   });
 
   test("ends with the previous waiter's reservation, even if this waiter has retried in the meantime", async () => {
     const time = createVirtualTime({ seed: 1, drain });
     const system = time.process();
-    const wait = new WaitQueue([LINK], { backendsNeeded: 1 }, system).enter("k", system.now());
+    const wait = new WaitQueue([LINK], 1, system).enter("k", system.now());
     wait?.woken(LINK, 100);
     wait?.ticket(1_500);
     await time.until(wait?.sleep(1_000, NOBODY, REFUSED) ?? Promise.reject(), { limitMs: 2_000 });

@@ -69,6 +69,8 @@ async function contend({ stage, hosts }: Fleet, everyMs?: number) {
  */
 async function ticketsAfter({ stage, hosts: [holder, ...waiters] }: Fleet, forMs: number): Promise<number[]> {
   await stage.wait((holder as Client).locker.acquire("held"));
+  // Otherwise a waiter could overtake the holder on the slowest backend.
+  await stage.time.advance(250);
   for (const { locker } of waiters) locker.acquire("held", { waitMs: 60_000 }).catch(() => undefined);
   await stage.time.advance(forMs);
   const records = await Promise.all([REDIS, MEMCACHED, ETCD].map((i) => stage.session(i).inspect("held")));
