@@ -1,84 +1,50 @@
-/**
- * What the membership rules promise to clients with identical endpoint lists, as questions about one state.
- */
+/** What the stamp rules promise, as questions about one state. */
 import { expect, test } from "vitest";
-import { quorumOf } from "../../src/core/protocol/membership.js";
-import { majority } from "../../src/core/protocol/quorum.js";
-import { search, type Bounds } from "./search.js";
-import { newClient, serverIndex, storedOn, Turn, type Client, type Server, type World } from "./world.js";
+import { changeVerdict } from "../../src/core/protocol/list-change.js";
+import {
+  changedServers,
+  listOf,
+  search,
+  sightingOf,
+  votersOf,
+  writesOf,
+  type Bounds,
+  type World,
+} from "./search.js";
 
-export function hasTwoHolders({ clients }: World): boolean {
-  return clients.every(({ holdsLock }) => holdsLock);
+export function hasTwoHolders(world: World, bounds: Bounds): boolean {
+  const lists = world.running.map((list) => listOf(list, bounds));
+  return world.isHeld && lists.some((list) => votersOf(world, list).length >= list.quorum);
 }
 
-/**
- * A client that has joined needs only a quorum of its own deployment and a majority of its list, whatever the
- * others store.
- */
-function stopsRunningClient(world: World): boolean {
-  return world.clients.some((client) => {
-    const quorum = client.joined === undefined ? undefined : healthyQuorum(world, client, client.joined);
-    return quorum !== undefined && !wins(world, client, quorum);
-  });
+/** While all lists agree, a new client that hears every server must make progress with the blank ones. */
+function needsOperator(world: World, bounds: Bounds): boolean {
+  const { list } = bounds;
+  if (world.running.length > 1 || world.hasChangeBegun) return false;
+  const seen = list.split("").map((name) => sightingOf(world, bounds, list, name));
+  const writes = writesOf(world, bounds, { list, remembers: false, previous: seen }, seen);
+  return seen.some(({ kind }) => kind === "blank") && (writes === "read-again" || writes.length === 0);
 }
 
-/** A new process that lists exactly the members, by any addresses, needs only a quorum of them. */
-function stopsNewProcess(world: World): boolean {
-  return world.clients.some(({ list }) => {
-    const client = newClient("new", list);
-    return world.servers.some((server) => {
-      const stored = storedOn(server);
-      if (stored?.ids.join("").toUpperCase() !== list.toUpperCase()) return false;
-      const quorum = healthyQuorum(world, client, stored.deploymentId);
-      return quorum !== undefined && !wins(world, client, quorum);
-    });
-  });
-}
-
-/**
- * The positions of a bare quorum of the deployment that is in service; undefined if there is none, or the
- * lock is taken.
- */
-function healthyQuorum(world: World, { list }: Client, deployment: string): readonly number[] | undefined {
-  if (world.clients.some(({ holdsLock }) => holdsLock)) return undefined;
-
-  const servers = list.split("").map((_, position) => world.servers[serverIndex(list, position)] as Server);
-  const healthy = servers.flatMap((server, position) => {
-    const stored = storedOn(server);
-    return stored?.deploymentId === deployment && !server.isQuarantined
-      ? [{ position, id: stored.self, quorum: quorumOf(stored) }]
-      : [];
-  });
-  // Of two servers with one id, only one votes.
-  if (new Set(healthy.map(({ id }) => id)).size < healthy.length) return undefined;
-  const quorum = healthy[0]?.quorum ?? Infinity;
-  if (healthy.length < quorum) return undefined;
-
-  const members = healthy.slice(0, quorum).map(({ position }) => position);
-  const others = servers.flatMap((server, i) => (server.isQuarantined || members.includes(i) ? [] : [i]));
-  const needed = Math.max(quorum, majority(list.length));
-  return quorum + others.length < needed ? undefined : [...members, ...others].slice(0, needed);
-}
-
-function wins(world: World, client: Client, replying: readonly number[]): boolean {
-  return new Turn(world, client, replying).acquire().client.holdsLock;
+function cannotRepeatChange(world: World, bounds: Bounds): boolean {
+  if (!world.hasChangeBegun) return false;
+  const next = listOf(bounds.changeTo ?? "", bounds);
+  const { kind } = changeVerdict(changedServers(world, bounds, []), next, { othersAreStopped: false });
+  return kind !== "ready" && kind !== "unchanged";
 }
 
 const PROMISES = {
   "two holders": hasTwoHolders,
-  "a running client is stopped": stopsRunningClient,
-  "a new process is stopped": stopsNewProcess,
+  "a restart needs an operator": needsOperator,
+  "a change can't be repeated": cannotRepeatChange,
 };
 
-/**
- * Registers one test for each of the bounds. A failure shows the promise, and a shortest history that breaks
- * it.
- */
+/** Registers one test for each of the bounds. A failure shows a shortest history that breaks a promise. */
 export function itKeepsThePromises(all: readonly Bounds[]): void {
-  test.for(all)("identical lists share one lock and need only a quorum: %j", (bounds) => {
+  test.for(all)("a lock has one holder, and nothing gets stuck: %j", (bounds) => {
     let broken: string | undefined;
     const { states, history } = search(bounds, (world) => {
-      [broken] = Object.entries(PROMISES).find(([, isBroken]) => isBroken(world)) ?? [];
+      [broken] = Object.entries(PROMISES).find(([, isBroken]) => isBroken(world, bounds)) ?? [];
       return broken !== undefined;
     });
 

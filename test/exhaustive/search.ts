@@ -1,249 +1,375 @@
 /**
- * A breadth-first search through every history of a small world, so the first history that it finds is a
- * shortest one.
+ * A breadth-first search through every history of a small world, in which the shipped functions of
+ * `protocol/stamp.ts` and `protocol/list-change.ts` make every decision.
+ *
+ * Time is left out. One lease is won at any moment and then stays valid, so only a quarantine that starts
+ * after that moment bars a server. A client may miss any server, and stop after any write.
  */
+import { changeVerdict, retired, type ChangedServer } from "../../src/core/protocol/list-change.js";
+import { majority } from "../../src/core/protocol/quorum.js";
 import {
-  isFounder,
-  newClient,
-  newServer,
-  storedOn,
-  Turn,
-  type Client,
+  isSameList,
+  stampOf,
+  stampsToWrite,
   type List,
-  type Replies,
-  type Server,
-  type World,
-} from "./world.js";
+  type Sighting,
+  type Stamp,
+} from "../../src/core/protocol/stamp.js";
 
+/** Servers are letters, and a list is a word such as "ABC". */
 export interface Bounds {
-  /** Such as "ABC". */
-  readonly servers: string;
-  /** The endpoint lists of the clients P and Q. */
-  readonly lists: readonly [List, List];
-  /**
-   * "cron": Q is a new process for every acquire, so only P has a past. That makes the world small enough to
-   * visit all of its states. "service": both clients keep running.
-   */
-  readonly q: "cron" | "service";
-  /** How many times a server may restart empty, in total. */
-  readonly restarts: number;
-  /** How many times two servers may swap addresses. Default 0. */
-  readonly swaps?: number;
-  /** How many bootstraps may be interrupted. Default 0. */
-  readonly interruptions?: number;
-  /**
-   * Restarts show in the uptime, but holders may miss the pause, spares restart too, and any swap is allowed.
-   */
-  readonly isHostile?: boolean;
-  /**
-   * A quorum is enough for a lock. The majority of the list would hide bugs in the rules that protect other
-   * lists.
-   */
-  readonly ignoresList?: boolean;
-  /** The longest history. Default: any length, so that the search visits all states. */
-  readonly steps?: number;
+  readonly list: string;
+  readonly durable?: string;
+  /** A wrong list, which is deployed once `list` is in use. */
+  readonly wrong?: string;
+  /** The list of `change-servers`, which may be interrupted and repeated any number of times. */
+  readonly changeTo?: string;
+  /** How many servers of `list` may lose their data once there is a second list. Default 0. */
+  readonly losses?: number;
+  /** One client reads one server at a time, and its writes may be delayed for any time. */
+  readonly hasSlowClient?: boolean;
+  /** `init` may run while the lease is held. */
+  readonly hasLateInit?: boolean;
 }
 
-export interface Result {
-  readonly states: number;
-  /** A shortest history that ends in a state that was looked for; undefined if there is none. */
-  readonly history: readonly string[] | undefined;
+interface Server {
+  readonly stamp?: Stamp | undefined;
+  readonly hasLock?: boolean;
+  readonly isBarred?: boolean;
+  /** It is blank, and has lost its data since the lease began. */
+  readonly isYoung?: boolean;
 }
 
-interface Visit {
-  readonly world: World;
-  readonly step?: string;
-  readonly previous?: Visit;
+/** An incarnation is the server's letter for as long as it lasts, and `renamed` afterwards. */
+interface Write {
+  readonly server: string;
+  readonly stamp: Stamp;
+  readonly skipsQuarantine: boolean;
+}
+
+interface SlowClient {
+  readonly list: string;
+  readonly remembers: boolean;
+  readonly previous: readonly Sighting[];
+  readonly seen: readonly (Sighting | null)[];
+}
+
+export interface World {
+  readonly servers: Readonly<Record<string, Server>>;
+  readonly isHeld: boolean;
+  /** The lists whose clients are running. */
+  readonly running: readonly string[];
+  /** By list, a stamp with all founders that any client may remember. */
+  readonly remembered: Readonly<Record<string, Stamp>>;
+  readonly slow?: SlowClient | undefined;
+  /** The slow client's writes. Each is dropped when its server gets a new incarnation. */
+  readonly delayed: readonly Write[];
+  /** The writes that a command has yet to make. It fails if one of their servers gets a new incarnation. */
+  readonly command?: { readonly retiring: readonly Write[]; readonly stamping: readonly Write[] } | undefined;
+  readonly hasChangeBegun: boolean;
+  readonly losses: number;
 }
 
 type Step = readonly [description: string, next: World];
 
-export function search(bounds: Bounds, isLookedFor: (world: World) => boolean): Result {
-  const [p, q] = bounds.lists;
-  const servers = bounds.servers.split("").map((name) => newServer(name));
-  const { isHostile = false, ignoresList = false } = bounds;
-  const start = {
-    isHostile,
-    ignoresList,
-    swaps: 0,
-    interruptions: 0,
-    servers,
-    clients: [newClient("P", p), newClient("Q", q)],
+/** Returns a shortest history that ends in a wanted state, if there is any. */
+export function search(
+  bounds: Bounds,
+  isWanted: (world: World, bounds: Bounds) => boolean,
+): { readonly states: number; readonly history: readonly string[] | undefined } {
+  const names = new Set(bounds.list + (bounds.wrong ?? "") + (bounds.changeTo ?? ""));
+  const start: World = {
+    servers: Object.fromEntries([...names].map((name) => [name, {}])),
+    isHeld: false,
+    running: [bounds.list],
+    remembered: {},
+    delayed: [],
+    hasChangeBegun: false,
+    losses: 0,
   };
-
   const seen = new Set([keyOf(start)]);
-  let frontier: readonly Visit[] = [{ world: start }];
-  for (let length = 0; length < (bounds.steps ?? Infinity) && frontier.length > 0; length++) {
-    const next: Visit[] = [];
-    for (const previous of frontier) {
-      for (const [step, world] of stepsFrom(previous.world, bounds)) {
-        const key = keyOf(world);
-        if (seen.has(key)) continue;
+  let level: (readonly [World, readonly string[]])[] = [[start, []]];
+  while (level.length > 0) {
+    const found = level.find(([world]) => isWanted(world, bounds));
+    if (found !== undefined) return { states: seen.size, history: found[1] };
+    level = level.flatMap(([world, history]) =>
+      [...stepsOf(world, bounds)].flatMap(([description, next]) => {
+        const key = keyOf(next);
+        if (seen.has(key)) return [];
         seen.add(key);
-
-        if (!isHostile && world.servers.some(isImpostor)) continue;
-
-        const visit = { world, step, previous };
-        if (isLookedFor(world)) return { states: seen.size, history: historyOf(visit) };
-        // What follows a split brain proves nothing.
-        if (!world.clients.every(({ holdsLock }) => holdsLock)) next.push(visit);
-      }
-    }
-    frontier = next;
+        return [[next, [...history, description]] as const];
+      }),
+    );
   }
   return { states: seen.size, history: undefined };
 }
 
-function* stepsFrom(world: World, bounds: Bounds): Generator<Step> {
-  for (const client of world.clients) {
-    for (const [step, next] of stepsOf(client, world))
-      yield [step, bounds.q === "cron" ? withNewQ(next) : next];
-  }
-
-  for (const list of subsetsOf(bounds.servers)) {
-    yield [
-      `a process with ${list} locks another key`,
-      new Turn(world, newClient("passing", list)).connect().world,
-    ];
-  }
-
-  if (world.swaps < (bounds.swaps ?? 0)) yield* swapsIn(world);
-  if (world.interruptions < (bounds.interruptions ?? 0)) yield* interruptedBootstrapsIn(world, bounds);
-
-  if (world.servers.some(({ isPausing }) => isPausing)) yield ["the pause ends", afterPause(world)];
-  if (world.servers.some(({ isQuarantined }) => isQuarantined))
-    yield ["the quarantine ends", afterQuarantine(world)];
-
-  const restarts = world.servers.reduce((sum, server) => sum + server.restarts, 0);
-  if (restarts === bounds.restarts) return;
-  for (const [index, { name, membership, restarts: own }] of world.servers.entries()) {
-    if (membership === undefined && !world.isHostile) continue;
-    yield [
-      `${name} restarts empty`,
-      { ...world, servers: world.servers.with(index, newServer(name, own + 1)) },
-    ];
-  }
+function keyOf({ servers, remembered, slow, delayed, command, ...rest }: World): string {
+  const stamp = (each?: Stamp): string =>
+    each ? `${each.id}${each.isRetired ? `-${each.servers.join("")}` : ""}:${each.founders.join("")}` : "";
+  const writes = (all: readonly Write[] = []) =>
+    all.map((each) => each.server + stamp(each.stamp) + +each.skipsQuarantine);
+  return [
+    Object.values(servers).map((each) => [
+      stamp(each.stamp),
+      +!each.hasLock,
+      +!each.isBarred,
+      +!each.isYoung,
+    ]),
+    Object.values(remembered).map(stamp).sort(),
+    JSON.stringify(slow),
+    writes(delayed),
+    writes(command?.retiring),
+    writes(command?.stamping),
+    Object.values(rest),
+  ].join("|");
 }
 
-/**
- * Assumption A6 excludes that a server loses its address and its data at once, so holders notice a swap
- * before the next restart. A client that finds its members' addresses empty starts over, so nothing is
- * promised to it until it rejoins.
- */
-function* swapsIn(world: World): Generator<Step> {
-  if (!world.isHostile && world.servers.some(({ isPausing }) => isPausing)) return;
-  const clients = world.clients.map((client) => ({ ...client, joined: undefined }));
-  for (const [i, one] of world.servers.entries()) {
-    for (const [j, other] of world.servers.slice(0, i).entries()) {
-      const servers = world.servers.with(i, other).with(j, one);
-      if (!world.isHostile && areRivals(one, other) && clients.some(({ known }) => known.view.isPinned))
-        continue;
-      yield [
-        `${other.name} and ${one.name} swap addresses`,
-        afterHeartbeats({ ...world, servers, clients, swaps: world.swaps + 1 }),
-      ];
+function* stepsOf(world: World, bounds: Bounds): Generator<Step> {
+  for (const list of world.running) yield* promptSteps(world, bounds, list);
+  if (bounds.hasSlowClient === true) yield* slowSteps(world, bounds);
+  yield* secondListSteps(world, bounds);
+  yield* losses(world, bounds);
+}
+
+// Clients
+
+export function listOf(list: string, { durable = "" }: Bounds): List {
+  const servers = list.split("");
+  const count = servers.filter((name) => durable.includes(name)).length;
+  const id = servers.length === 1 ? "single" : list;
+  return { id, servers, durable: count, quorum: majority(servers.length), maxValidityMs: 1 };
+}
+
+function isOwn({ stamp }: Server, list: List): boolean {
+  return stamp !== undefined && !stamp.isRetired && isSameList(stamp, list);
+}
+
+/** The servers that would grant the key to a client of this list. */
+export function votersOf({ servers }: World, list: List): readonly string[] {
+  return list.servers.filter((name) => {
+    const server = servers[name] as Server;
+    return isOwn(server, list) && server.isBarred !== true && server.hasLock !== true;
+  });
+}
+
+export function sightingOf(world: World, bounds: Bounds, list: string, name: string): Sighting {
+  const server = world.servers[name] as Server;
+  const isDurable = bounds.durable?.includes(name) === true;
+  if (server.stamp === undefined)
+    return { kind: "blank", incarnation: name, isDurable, isIntact: server.isYoung !== true };
+  // A stamp's founders are among those of `remembered`, which `writesOf` adds.
+  return isOwn(server, listOf(list, bounds))
+    ? { kind: "own", stamp: stampOf(listOf(list, bounds)) }
+    : { kind: "other" };
+}
+
+export function writesOf(
+  world: World,
+  bounds: Bounds,
+  { list, remembers, previous }: Omit<SlowClient, "seen">,
+  seen: readonly Sighting[],
+  isInit = false,
+): readonly Write[] | "read-again" {
+  const knowsStamp = remembers || seen.some(({ kind }) => kind === "own");
+  const remembered = knowsStamp ? world.remembered[list] : undefined;
+  const writes = stampsToWrite(seen, { list: listOf(list, bounds), remembered, previous, isInit });
+  if (writes === "read-again") return writes;
+
+  const isCurrent = (incarnation: string): boolean => incarnation.length === 1;
+  return writes
+    .filter(({ incarnation }) => isCurrent(incarnation))
+    .map(({ incarnation, stamp, skipsQuarantine }) => ({
+      server: incarnation,
+      stamp: { ...stamp, founders: stamp.founders.filter(isCurrent) },
+      skipsQuarantine,
+    }));
+}
+
+function* promptSteps(world: World, bounds: Bounds, list: string): Generator<Step> {
+  const { quorum, servers } = listOf(list, bounds);
+  for (const votes of world.isHeld ? [] : subsets(votersOf(world, listOf(list, bounds)))) {
+    if (votes.length !== quorum) continue;
+    const locked = votes.map((name) => [name, { ...world.servers[name], hasLock: true }] as const);
+    const next = { ...world, isHeld: true, servers: { ...world.servers, ...Object.fromEntries(locked) } };
+    yield [`${list} wins a lease on ${votes.join("")}`, next];
+  }
+
+  const isInit = bounds.hasLateInit === true;
+  for (const replying of subsets(servers)) {
+    const seen = servers.map((name) =>
+      replying.includes(name) ? sightingOf(world, bounds, list, name) : SILENT,
+    );
+    for (const remembers of memoriesOf(world, list)) {
+      const writes = writesOf(world, bounds, { list, remembers, previous: seen }, seen, isInit);
+      const who = `${remembers ? "a running" : "a new"} client of ${list}`;
+      for (const write of writes === "read-again" ? [] : writes)
+        yield [`${who} hears ${replying.join("")}, and stamps ${write.server}`, written(world, write, list)];
     }
   }
 }
 
-/** A pinned client would take the swap for the loss of its member to the other deployment (assumption A6). */
-function areRivals(one: Server, other: Server): boolean {
-  const [ours, theirs] = [storedOn(one), storedOn(other)];
-  return ours !== undefined && theirs !== undefined && ours.deploymentId !== theirs.deploymentId;
+const SILENT: Sighting = { kind: "silent" };
+
+function memoriesOf({ remembered }: World, list: string): readonly boolean[] {
+  return list in remembered ? [false, true] : [false];
 }
 
-function* interruptedBootstrapsIn(world: World, bounds: Bounds): Generator<Step> {
-  for (const list of subsetsOf(bounds.servers)) {
-    for (const reached of subsetsOf(list).slice(0, -1)) {
-      const positions = reached.split("").map((address) => list.indexOf(address));
-      const next = new Turn(world, newClient("passing", list)).interruptBootstrap(positions).world;
-      if (next.servers.every((server, i) => server === world.servers[i])) continue;
-      yield [
-        `a process with ${list} only bootstraps ${reached}`,
-        { ...next, interruptions: world.interruptions + 1 },
-      ];
+function* slowSteps(world: World, bounds: Bounds): Generator<Step> {
+  const { slow, delayed } = world;
+  for (const write of delayed)
+    yield [
+      `the slow client's stamp reaches ${write.server}`,
+      written(world, write, write.stamp.servers.join("")),
+    ];
+  if (slow === undefined) {
+    for (const list of world.running) {
+      for (const remembers of memoriesOf(world, list)) {
+        const next = { list, remembers, previous: [], seen: list.split("").map(() => null) };
+        yield [`a slow client of ${list} starts`, { ...world, slow: next, delayed: [] }];
+      }
     }
-  }
-}
-
-function* stepsOf(client: Client, world: World): Generator<Step> {
-  const { name, list } = client;
-  if (client.holdsLock) {
-    yield [`${name} releases`, new Turn(world, client).release().world];
-    yield [`${name} sends a heartbeat`, new Turn(world, client).heartbeat().world];
     return;
   }
 
-  for (const replies of repliesOf(list.length)) {
-    const from = replies.map((position) => list[position]).join(", ");
-    yield [`${name} acquires, with replies from ${from}`, new Turn(world, client, replies).acquire().world];
+  for (const [index, name] of slow.list.split("").entries()) {
+    if (slow.seen[index] !== null) continue;
+    for (const sighting of [sightingOf(world, bounds, slow.list, name), SILENT]) {
+      const seen = slow.seen.with(index, sighting);
+      const description = `the slow client finds ${name} ${sighting.kind}`;
+      const all = seen.filter((each) => each !== null);
+      const writes = all.length < seen.length ? undefined : writesOf(world, bounds, slow, all);
+      if (writes === undefined) yield [description, { ...world, slow: { ...slow, seen } }];
+      else if (writes !== "read-again") yield [description, { ...world, slow: undefined, delayed: writes }];
+      else {
+        // Whether a server is intact only matters in the latest read.
+        const previous = all.map((each) => ({ ...each, isIntact: false }));
+        yield [description, { ...world, slow: { ...slow, previous, seen: seen.map(() => null) } }];
+      }
+    }
   }
-  const clients = world.clients.map((each) => (each === client ? newClient(name, list) : each));
-  yield [`${name} is restarted`, { ...world, clients }];
 }
 
-/** Assumption A6 excludes that another server takes over the address of a member, and is mistaken for it. */
-function isImpostor(server: Server): boolean {
-  const stored = storedOn(server);
-  return stored !== undefined && !isFounder(server, stored);
+// The second list
+
+function* secondListSteps(world: World, bounds: Bounds): Generator<Step> {
+  const { list, wrong, changeTo } = bounds;
+  const isInUse = list.split("").every((name) => world.servers[name]?.stamp !== undefined);
+  if (wrong !== undefined && world.running.length === 1 && isInUse)
+    yield [`${wrong} is deployed`, { ...world, running: [list, wrong] }];
+  if (changeTo === undefined) return;
+
+  const next = listOf(changeTo, bounds);
+  for (const silent of subsets(Object.keys(world.servers))) {
+    const servers = changedServers(world, bounds, silent);
+    if (changeVerdict(servers, next, { othersAreStopped: false }).kind !== "ready") continue;
+    const writeTo = ({ address }: ChangedServer, stamp: Stamp): Write => ({
+      server: address,
+      stamp,
+      skipsQuarantine: false,
+    });
+    const reached = servers.filter(({ hasReplied }) => hasReplied);
+    const command = {
+      retiring: reached.map((each) => writeTo(each, retired(each, servers, next))),
+      stamping: reached.filter(({ isRemoved }) => !isRemoved).map((each) => writeTo(each, stampOf(next))),
+    };
+    yield [`change-servers starts without [${silent.join("")}]`, { ...world, command, hasChangeBegun: true }];
+  }
+
+  const { retiring = [], stamping = [] } = world.command ?? {};
+  for (const write of retiring) {
+    const command = { retiring: retiring.filter((each) => each !== write), stamping };
+    yield [`change-servers retires ${write.server}`, { ...written(world, write), command }];
+  }
+  for (const write of retiring.length === 0 ? stamping : []) {
+    const command = { retiring, stamping: stamping.filter((each) => each !== write) };
+    const running = [list, changeTo];
+    yield [`change-servers stamps ${write.server}`, { ...written(world, write, changeTo), command, running }];
+  }
 }
 
-function withNewQ(world: World): World {
-  const clients = world.clients.map((each) =>
-    each.name === "Q" && !each.holdsLock ? newClient("Q", each.list) : each,
+export function changedServers(
+  world: World,
+  bounds: Bounds,
+  silent: readonly string[],
+): readonly ChangedServer[] {
+  const { changeTo = "" } = bounds;
+  return Object.entries(world.servers).map(([address, stored]) => {
+    const server = silent.includes(address) ? {} : stored;
+    return {
+      address,
+      isRemoved: !changeTo.includes(address),
+      hasReplied: !silent.includes(address),
+      stamp: server.stamp,
+      isOwn: isOwn(server, listOf(changeTo, bounds)),
+    };
+  });
+}
+
+// Servers
+
+function* losses(world: World, bounds: Bounds): Generator<Step> {
+  for (const [name, { stamp }] of Object.entries(world.servers)) {
+    const counts = (world.hasChangeBegun || world.running.length > 1) && bounds.list.includes(name);
+    if (bounds.durable?.includes(name) === true || (counts && world.losses >= (bounds.losses ?? 0))) continue;
+    const before = { ...world, losses: world.losses + Number(counts) };
+    yield [`${name} restarts empty`, reborn(before, name, { isYoung: world.isHeld })];
+    if (stamp?.isRetired === false)
+      yield [`${name} restarts from a snapshot`, reborn(before, name, { stamp, isBarred: world.isHeld })];
+  }
+}
+
+/** `list` is that of a stamp that isn't retired. */
+function written(world: World, { server: name, stamp, skipsQuarantine }: Write, list?: string): World {
+  const isBarred = world.isHeld && !skipsQuarantine && !stamp.isRetired;
+  const founders = [
+    ...new Set([...stamp.founders, ...(world.remembered[list ?? ""]?.founders ?? [])]),
+  ].sort();
+  const remembered =
+    list === undefined ? world.remembered : { ...world.remembered, [list]: { ...stamp, founders } };
+  const hasLock = world.servers[name]?.hasLock === true;
+  return reborn({ ...world, remembered }, name, { stamp: { ...stamp, founders: [] }, isBarred, hasLock });
+}
+
+/** Gives a server a new incarnation. */
+function reborn(world: World, name: string, server: Server): World {
+  const { slow, command } = world;
+  const forget = (stamp: Stamp): Stamp => ({
+    ...stamp,
+    founders: stamp.founders.filter((each) => each !== name),
+  });
+  const isCurrent = (each: Sighting | null): boolean => each?.kind === "blank" && each.incarnation === name;
+  const index = slow?.list.indexOf(name) ?? -1;
+  const isInBoth = [slow?.previous[index] ?? null, slow?.seen[index] ?? null].every(isCurrent);
+  const renamed = <T extends Sighting | null>(each: T, read: string): T =>
+    isCurrent(each) ? { ...each, incarnation: `${name} in ${isInBoth ? "both reads" : read}` } : each;
+  const isFailed = [...(command?.retiring ?? []), ...(command?.stamping ?? [])].some(
+    (each) => each.server === name,
   );
-  return { ...world, clients };
-}
 
-function afterHeartbeats(world: World): World {
-  return world.isHostile ? world : withEachHolder(world, (turn) => turn.heartbeat());
-}
-
-function afterPause(world: World): World {
-  const afterHeartbeat = afterHeartbeats(world);
   return {
-    ...afterHeartbeat,
-    servers: afterHeartbeat.servers.map((server) => ({ ...server, isPausing: false })),
+    ...world,
+    servers: { ...world.servers, [name]: server },
+    remembered: Object.fromEntries(
+      Object.entries(world.remembered).map(([list, stamp]) => [list, forget(stamp)]),
+    ),
+    slow: slow && {
+      ...slow,
+      previous: slow.previous.map((each) => renamed(each, "an earlier read")),
+      seen: slow.seen.map((each) =>
+        renamed(each, slow.previous.length === 0 ? "the first read" : "a later read"),
+      ),
+    },
+    delayed: world.delayed.flatMap((each) =>
+      each.server === name ? [] : [{ ...each, stamp: forget(each.stamp) }],
+    ),
+    command: isFailed ? undefined : command,
   };
 }
 
-function afterQuarantine(world: World): World {
-  const extended = withEachHolder(afterPause(world), (turn) => turn.extend());
-  return { ...extended, servers: extended.servers.map((server) => ({ ...server, isQuarantined: false })) };
-}
-
-function withEachHolder(world: World, act: (turn: Turn) => Turn): World {
-  const holders = world.clients.filter(({ holdsLock }) => holdsLock);
-  return holders.reduce((latest, holder) => act(new Turn(latest, holder)).world, world);
-}
-
-/** Every order of replies from every non-empty subset of the endpoints. */
-function* repliesOf(endpoints: number, first: Replies = []): Generator<Replies> {
-  for (let position = 0; position < endpoints; position++) {
-    if (first.includes(position)) continue;
-    yield [...first, position];
-    yield* repliesOf(endpoints, [...first, position]);
-  }
-}
-
-function subsetsOf(servers: string): readonly List[] {
-  const all = servers
-    .split("")
-    .reduce((lists, name) => [...lists, ...lists.map((list) => list + name)], [""]);
-  return all.slice(1);
-}
-
-function keyOf({ swaps, interruptions, servers, clients }: World): string {
-  let key = `${swaps}${interruptions}`;
-  for (const { name, membership, restarts, isPausing, isQuarantined, lockedBy } of servers) {
-    key += `${name}${membership ?? ""} ${restarts}${Number(isPausing)}${Number(isQuarantined)}${lockedBy ?? ""};`;
-  }
-  for (const { known, holdsLock, joined } of clients) {
-    key += `${known.id} ${Number(holdsLock)}${joined ?? ""};`;
-  }
-  return key;
-}
-
-function historyOf({ step, previous }: Visit): readonly string[] {
-  return step === undefined || previous === undefined ? [] : [...historyOf(previous), step];
+function subsets<T>(items: readonly T[]): readonly (readonly T[])[] {
+  return items.reduce<readonly (readonly T[])[]>(
+    (all, item) => [...all, ...all.map((each) => [...each, item])],
+    [[]],
+  );
 }
