@@ -17,7 +17,7 @@ export const USAGE = `Usage:
 Keep the -s. Without it, npm echoes your arguments to stdout, and may show a password.
 
 Your own servers:
-  --backend URL     a server; repeat it for every member of the quorum
+  --backend URL     a server; repeat it for every server of your list
   --duration TIME   how long to make calls (default ${DEFAULTS.duration}, at most ${formatMs(MAX.durationMs)})
   --rate N          calls per second, which arrive at random whether or not earlier
                     calls have finished (default ${DEFAULTS.rate}, at most ${MAX.rate})

@@ -51,7 +51,7 @@ export async function startRoundTripCounter(server, { startDetour, after }) {
   return {
     port: proxy.address().port,
 
-    /** Returns the lowest count among the samples, because a heartbeat in the background can add a round. */
+    /** Returns the lowest count among the samples, because a request in the background can add a round. */
     async count(run, samples) {
       detour.delayMs = ROUND_TRIP_MS / 2;
       const counts = [];

@@ -23,7 +23,7 @@ serve({
     });
     const made = await openLibrary(library, clients, options);
     opened.set(as, made);
-    // quorum-lock has to bootstrap new servers before it grants the first lock.
+    // Otherwise quorum-lock's first lock waits for a quarantine, because the servers have just started.
     await made.init?.();
     await untilGranted(() => made.acquire(`first:${process.pid}`));
   },

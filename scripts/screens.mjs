@@ -30,7 +30,6 @@ function examined(backend, { offsetMs = 1, policy = "noeviction" }) {
     health: { kind: "reply", reply: redis(policy) },
     clock: { offsetMs, uncertaintyMs: 1 },
     sameServerAs: [],
-    isMember: true,
   };
 }
 

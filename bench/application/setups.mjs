@@ -1,6 +1,5 @@
 /** The servers that an application locks on, and the locks that it might use there instead of ours. */
 import { openLocker } from "../../dist/lib/config/index.js";
-import { initIfNew } from "../init-if-new.mjs";
 import { COMMAND_TIMEOUT_MS, LIBRARIES, MUTEX, OURS } from "../libraries.mjs";
 import { ADVISORY, BARE_MAJORITY, ETCD3, LEASE_ROW, VERROU } from "./locks.mjs";
 
@@ -25,7 +24,7 @@ const START = {
 };
 
 /**
- * Starts and bootstraps the servers.
+ * Starts and stamps the servers.
  * @param {keyof typeof SETUPS} setup
  * @param {import("../tools.mjs").Tools} tools
  */
@@ -35,7 +34,7 @@ export async function startSetup(setup, tools) {
   const servers = running.map(({ url }, i) => ({ kind: kinds[i], url }));
 
   const locker = await openLocker({ file: false, env: {}, backends: running.map(({ url }) => url) });
-  await initIfNew(locker);
+  await locker.admin.bootstrap();
   await locker.withLock("first", () => undefined);
   await locker.close();
   if (hangs) await running[2].freeze();

@@ -8,7 +8,7 @@ import { compare, measure } from "../measure.mjs";
 
 /** @typedef {import("../tools.mjs").Tools} Tools */
 
-const MEMBERS = {
+const SERVERS = {
   Redis: async (tools) => (await tools.startRedises(1))[0],
   etcd: (tools) => tools.startServer("etcd-3.5"),
   memcached: (tools) => tools.startServer("memcached-1.6.38"),
@@ -88,14 +88,14 @@ function timeWithBenchmark(operation, quick) {
 }
 
 /**
- * The quorum, healthy and with each server down, beside the lock of its slowest member.
+ * The quorum, healthy and with each server down, beside the lock of its slowest server.
  * @param {Tools} tools @returns {Promise<import("../tools.mjs").Table>}
  */
 export async function mixedQuorum(tools) {
   const { quick, after } = tools;
   const urls = await startMembers(tools);
   const cycles = { [HEALTHY]: cycleOf(await open(Object.values(urls), tools)) };
-  for (const [name, start] of Object.entries(MEMBERS)) {
+  for (const [name, start] of Object.entries(SERVERS)) {
     // Each setup gets a server of its own to lose, so that all of them can take turns.
     const victim = await start(tools);
     cycles[`${name} down`] = cycleOf(await open(Object.values({ ...urls, [name]: victim.url }), tools));
@@ -131,7 +131,7 @@ export async function mixedQuorum(tools) {
 /** Resolves to their URLs, by name. */
 async function startMembers(tools) {
   const urls = {};
-  for (const [name, start] of Object.entries(MEMBERS)) urls[name] = (await start(tools)).url;
+  for (const [name, start] of Object.entries(SERVERS)) urls[name] = (await start(tools)).url;
   return urls;
 }
 

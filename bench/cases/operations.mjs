@@ -7,7 +7,6 @@ import { createLocker } from "../../dist/lib/index.js";
 import { redis } from "../../dist/lib/backends/redis.js";
 import { compare } from "../measure.mjs";
 import { counted } from "../tools.mjs";
-import { initIfNew } from "../init-if-new.mjs";
 
 const OPERATIONS = ["acquire, free", "extend", "acquire, held", "release"];
 const TOGETHER = [1, 100];
@@ -29,7 +28,7 @@ export async function operations({ quick, startRedises, after }) {
       after(() => locker.close());
       return locker;
     });
-    await initIfNew(lockers[0]);
+    await lockers[0].admin.bootstrap();
     for (const [i, locker] of lockers.entries()) await (await locker.acquire(`first ${i}`)).release();
     return lockers;
   }

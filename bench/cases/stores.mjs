@@ -10,7 +10,6 @@ import { loadConfig } from "../../dist/lib/config/index.js";
 import * as alternatives from "../alternatives.mjs";
 import { compare, measure } from "../measure.mjs";
 import { startRoundTripCounter } from "../round-trips.mjs";
-import { initIfNew } from "../init-if-new.mjs";
 
 /** @typedef {import("../tools.mjs").Tools} Tools */
 
@@ -122,7 +121,7 @@ async function openOurs(url, after) {
   after(() => config.close());
   const locker = createLocker(config.options);
   after(() => locker.close());
-  await initIfNew(locker);
+  await locker.admin.bootstrap();
   await locker.withLock("first", () => undefined);
   return async (key) => (await locker.acquire(key)).release();
 }

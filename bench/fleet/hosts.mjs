@@ -3,7 +3,6 @@
  * A host lacks the methods that its library has no equivalent for.
  */
 import { openLocker } from "../../dist/lib/config/index.js";
-import { initIfNew } from "../init-if-new.mjs";
 
 export const OURS = "quorum-lock";
 export const POLLING = "quorum-lock, polling";
@@ -16,7 +15,7 @@ export const HOSTS = {
     const locker = await openLocker({ backends: urls, file: false, label, waitMs: WAIT_MS });
     // Failed calls are counted instead.
     locker.on("warning", () => undefined);
-    await initIfNew(locker);
+    await locker.admin.bootstrap();
     await locker.withLock(label, () => undefined);
     let semaphore;
     return {

@@ -10,7 +10,6 @@ import { STOP_SIGNALS } from "../stop-with-npm.mjs";
 import { applyLoad } from "./apply-load.mjs";
 import { Durations, Recorder } from "./recorder.mjs";
 import { planText, reportText } from "./report-text.mjs";
-import { requireDeployment } from "./require-deployment.mjs";
 
 /**
  * A locker queues its own callers of a key. With only one, the servers would never have to keep two holders
@@ -45,12 +44,33 @@ async function withLockers(backends, use) {
     while (lockers.length < LOCKERS) lockers.push(await openLocker({ backends }));
     printWarnings(lockers);
     // This also opens every connection, so that the first calls don't wait for that.
-    const [faults] = await Promise.all(lockers.map(requireDeployment));
-    for (const fault of faults) printError(`${fault}; continuing with the other members`);
+    const [faults] = await Promise.all(lockers.map(requireQuorum));
+    for (const fault of faults) printError(`${fault}; continuing with the other servers`);
     return await use(lockers);
   } finally {
     await Promise.all(lockers.map((locker) => locker.close()));
   }
+}
+
+/**
+ * Rejects unless a quorum votes for this list already, and otherwise resolves to the others' faults. A first
+ * lock would stamp blank servers, which would then refuse the application if its list differed.
+ */
+async function requireQuorum(locker) {
+  const backends = await locker.admin.checkHealth();
+  const errors = backends.flatMap(({ status }) => (status.kind === "fault" ? [status.error] : []));
+  const faults = errors.map(({ message }) => message);
+  const notReady = (why) => Object.assign(new Error([...faults, why].join("\n")), { code: "NOT_READY" });
+
+  if (backends.some(({ capabilities }) => capabilities.inProcess))
+    throw notReady("An in-process backend has no server to measure");
+  const isRefused = errors.some(({ code }) => code === "BACKEND_METADATA_MISMATCH");
+  const votes = backends.filter(({ status }) => status.reply?.kind === "in-service").length;
+  if (!isRefused && votes >= locker.status().servers.quorum) return faults;
+  throw notReady(
+    "These servers aren't ready, and the benchmark never sets up servers. Check the URLs. " +
+      "If the servers are new, run: node dist/bin/main.js init --backend URL ...",
+  );
 }
 
 /** Prints each kind of warning once for each backend, rather than once for each locker. */

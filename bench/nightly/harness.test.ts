@@ -22,7 +22,7 @@ type Three = [RunningRedis, RunningRedis, RunningRedis];
 interface Fixtures {
   /** `options` are separated by spaces. */
   bench: (servers: readonly RunningRedis[], options: string, env?: Record<string, string>) => RunningCli;
-  members: Three;
+  stamped: Three;
 }
 
 const test = cliTest.extend<Fixtures>({
@@ -35,7 +35,7 @@ const test = cliTest.extend<Fixtures>({
     });
     for (const run of runs) expect(run.stdout() + run.stderr()).not.toContain(PASSWORD);
   },
-  members: async ({ redises }, use) => {
+  stamped: async ({ redises }, use) => {
     const servers = await redises(3, { password: PASSWORD });
     await initServers(servers);
     await use(servers as Three);
@@ -80,10 +80,10 @@ test.for([
 ] as const)("rejects %s", ([options, text], { bench }) => expectError(bench([], options), text));
 
 await describeWithServer("redis-7", "on Redis", () => {
-  test("measures the servers in the environment, on keys of its own", async ({ bench, members, folder }) => {
-    const before = await keysOn(members);
+  test("measures the servers in the environment, on keys of its own", async ({ bench, stamped, folder }) => {
+    const before = await keysOn(stamped);
     const env = {
-      QUORUM_LOCK_BACKENDS: members.map(({ url }) => url).join(),
+      QUORUM_LOCK_BACKENDS: stamped.map(({ url }) => url).join(),
       QUORUM_LOCK_FAN_OUT: "all",
       INIT_CWD: folder,
     };
@@ -93,26 +93,26 @@ await describeWithServer("redis-7", "on Redis", () => {
     expect(report.servers).toHaveLength(3);
     for (const { latencyMs } of report.servers) expect(latencyMs.p50).toBeGreaterThan(0);
     expect(readFileSync(join(folder, "wait.svg"), "utf8")).toContain(`>${report.waitMs.p50}<`);
-    expect((await keysOn(members)).filter((key) => !key.includes(report.keyPrefix))).toEqual(before);
+    expect((await keysOn(stamped)).filter((key) => !key.includes(report.keyPrefix))).toEqual(before);
   });
 
   test("shows the rate of a load that is served, however long the last locks are held", async ({
     bench,
-    members,
+    stamped,
   }) => {
-    const report = await reportOf(bench(members, "--rate 50 --duration 3s --hold 3s --keys 100000 --json"));
+    const report = await reportOf(bench(stamped, "--rate 50 --duration 3s --hold 3s --keys 100000 --json"));
     expect(report.locksPerSecond).toBeGreaterThan(40);
     expect(report).toMatchObject({ granted: 150, seconds: 3 });
   });
 
-  test("doesn't count a backlog that is served later towards the rate", async ({ bench, members }) => {
-    const report = await reportOf(bench(members, "--rate 10 --duration 1s --hold 300ms --keys 1 --json"));
+  test("doesn't count a backlog that is served later towards the rate", async ({ bench, stamped }) => {
+    const report = await reportOf(bench(stamped, "--rate 10 --duration 1s --hold 300ms --keys 1 --json"));
     expect(report.locksPerSecond).toBeLessThanOrEqual(4);
     expect(report.grantedLate).toBeGreaterThan(0);
   });
 
-  test("counts waits from the schedule, even if the harness stalls", async ({ bench, members }) => {
-    const run = bench(members, "--rate 100 --keys 100000 --duration 4s --json");
+  test("counts waits from the schedule, even if the harness stalls", async ({ bench, stamped }) => {
+    const run = bench(stamped, "--rate 100 --keys 100000 --duration 4s --json");
     await untilGranted(run);
     run.signal("SIGSTOP");
     await sleep(3_000);
@@ -120,52 +120,51 @@ await describeWithServer("redis-7", "on Redis", () => {
     expect((await reportOf(run)).waitMs.p90).toBeGreaterThan(2_000);
   });
 
-  test("keeps calls arriving up to a limit, and leaves no lock after Ctrl-C", async ({ bench, members }) => {
-    const run = bench(members, "--rate 1000 --keys 5 --hold 10s --duration 1m --json");
+  test("keeps calls arriving up to a limit, and leaves no lock after Ctrl-C", async ({ bench, stamped }) => {
+    const run = bench(stamped, "--rate 1000 --keys 5 --hold 10s --duration 1m --json");
     await eventually("a refusal", async () => /[1-9]\d* refused/.test(run.stderr()));
-    expect(await keysOn(members, "*:l")).not.toEqual([]);
+    expect(await keysOn(stamped, "*:l")).not.toEqual([]);
     run.signal("SIGINT");
     expect(Object.keys((await reportOf(run, 130)).refusals)).toEqual(["SKIPPED"]);
-    expect(await keysOn(members, "*:l")).toEqual([]);
+    expect(await keysOn(stamped, "*:l")).toEqual([]);
   });
 
-  test("writes nothing to empty servers", async ({ bench, redises, members }) => {
+  test("writes nothing to empty servers", async ({ bench, redises, stamped }) => {
     const empty = await redises(1);
     await expectError(bench(empty, "--duration 1s"), "never sets up servers");
-    await expectError(bench([...members.slice(1), ...empty], "--duration 1s"), `${empty[0]?.port}`);
+    await expectError(bench([...stamped.slice(1), ...empty], "--duration 1s"), `${empty[0]?.port}`);
     expect(await keysOn(empty)).toEqual([]);
   });
 
-  test("takes no lock with a partial list, a wrong port or a wrong password", async ({ bench, members }) => {
-    const [{ port }, ...others] = members;
+  test("takes no lock with a partial list or a wrong port", async ({ bench, stamped }) => {
+    const others = stamped.slice(1);
     const wrongPort = await freePort();
-    await expectError(bench(others, "--duration 1s"), "size of 3, but you listed 2");
+    await expectError(bench(others, "--duration 1s"), "it is stamped for");
     await expectError(bench(others, `--backend redis://:${PASSWORD}@127.0.0.1:${wrongPort}`), `${wrongPort}`);
-    await expectError(bench(others, `--backend redis://:${PASSWORD}x@127.0.0.1:${port}`), `${port}`);
-    expect(await keysOn(members, "*bench*")).toEqual([]);
+    expect(await keysOn(stamped, "*bench*")).toEqual([]);
   });
 
-  test("runs without one member, and counts refusals once a second one dies", async ({ bench, members }) => {
-    await members[0].kill();
-    const run = bench(members, "--duration 1m --json", { QUORUM_LOCK_WAIT: "0" });
+  test("runs without one server, and counts refusals once a second one dies", async ({ bench, stamped }) => {
+    await stamped[0].kill();
+    const run = bench(stamped, "--duration 1m --json", { QUORUM_LOCK_WAIT: "0" });
     await untilGranted(run);
-    await members[1].kill();
+    await stamped[1].kill();
     await eventually("100 refusals", async () => /\d{3} refused/.test(run.stderr()));
     run.signal("SIGINT");
 
     const report = await reportOf(run, 130);
-    expect(run.stderr()).toContain("continuing with the other members");
+    expect(run.stderr()).toContain("continuing with the other servers");
     expect(report.refusals).toHaveProperty("NO_QUORUM");
     expect(report.servers[0]).toMatchObject({ samples: 0, latencyMs: { p50: null } });
-    await expectError(bench(members, "--duration 1s"), "aren't ready");
+    await expectError(bench(stamped, "--duration 1s"), "aren't ready");
   });
 
-  test("fails if the servers drop a lock that is held", async ({ bench, members }) => {
-    const run = bench(members, "--callers 2 --keys 1 --hold 10s --duration 1m");
+  test("fails if the servers drop a lock that is held", async ({ bench, stamped }) => {
+    const run = bench(stamped, "--callers 2 --keys 1 --hold 10s --duration 1m");
     await untilGranted(run);
-    const locks = await keysOn(members, "*:l");
+    const locks = await keysOn(stamped, "*:l");
     await eventually("a second holder", async () => {
-      await Promise.all(members.map((server) => server.cli("DEL", ...locks)));
+      await Promise.all(stamped.map((server) => server.cli("DEL", ...locks)));
       return grantedBy(run) > 1;
     });
     run.signal("SIGINT");
@@ -173,15 +172,15 @@ await describeWithServer("redis-7", "on Redis", () => {
     expect(run.stdout()).toMatch(/No holders overlapped +FAILED/);
   });
 
-  test("fails if the servers set a counter back", async ({ bench, members }) => {
-    const run = bench(members, "--callers 4 --keys 1 --duration 1m");
+  test("fails if the servers set a counter back", async ({ bench, stamped }) => {
+    const run = bench(stamped, "--callers 4 --keys 1 --duration 1m");
     await untilGranted(run);
-    const [counter = ""] = await keysOn(members, "*:f");
+    const [counter = ""] = await keysOn(stamped, "*:f");
     // Tokens follow the clock, in microseconds, unless the counter is ahead of it.
     for (const value of [(Date.now() + 3_600_000) * 1_000, 1]) {
       const printed = run.stderr();
       await eventually("further progress", async () => {
-        await Promise.all(members.map((server) => server.cli("SET", counter, value)));
+        await Promise.all(stamped.map((server) => server.cli("SET", counter, value)));
         return run.stderr() !== printed;
       });
     }

@@ -9,7 +9,6 @@ import { openLocker } from "../../dist/lib/config/index.js";
 import { createTools } from "../tools.mjs";
 import { CONDITIONS, STORES } from "./catalog.mjs";
 import { startRoute } from "./route.mjs";
-import { initIfNew } from "../init-if-new.mjs";
 
 const CALLERS = 50;
 /** Each caller pauses for about this long between its locks. */
@@ -115,7 +114,7 @@ async function openLockers(url, count) {
     tools.after(() => locker.close());
     // Failed calls and lost leases are counted instead.
     locker.on("warning", () => undefined);
-    await initIfNew(locker);
+    await locker.admin.bootstrap();
     await locker.withLock(newKey(), () => undefined);
     lockers.push(locker);
   }

@@ -10,7 +10,6 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import pg from "pg";
-import { openLocker } from "quorum-lock/config";
 import { postgresMarksSchema } from "quorum-lock/guard/postgres";
 import { signal as sendSignal, startGuarded } from "../../test/tools/servers/guarded-process.mjs";
 import { compile } from "../compile.mjs";
@@ -60,8 +59,6 @@ async function setStage(scope, balance) {
     DATABASE_URL: postgres.url,
   };
 
-  await init(env);
-
   const events = [];
   const startedMs = performance.now();
   const report = (who, details) => {
@@ -92,15 +89,6 @@ async function startServers({ signal, defer }) {
     console.log(`  ${server.url}`);
   }
   return servers;
-}
-
-/**
- * As `quorum-lock init` does. Otherwise the first lock would wait, in case the new servers had just lost
- * their locks.
- */
-async function init(env) {
-  const locker = await openLocker({ env, file: false });
-  await locker.admin.bootstrap().finally(() => locker.close());
 }
 
 async function createAccount({ defer }, url, balance) {
