@@ -26,6 +26,8 @@ services:
       - --listen-client-urls=http://0.0.0.0:2379
       - --advertise-client-urls=http://127.0.0.1:2379
       - --auto-compaction-retention=1h
+    # Clients take etcd for durable, so its data must outlive its container.
+    volumes: ["etcd-data:/etcd-data"]
     ports: ["127.0.0.1:2379:2379"]
   memcached:
     image: memcached:1.6.38
@@ -33,3 +35,6 @@ services:
     # Without these flags, an eviction or a flush_all could delete a lock.
     command: [memcached, --disable-evictions, --disable-flush-all, --memory-limit=512]
     ports: ["127.0.0.1:11211:11211"]
+
+volumes:
+  etcd-data:

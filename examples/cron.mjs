@@ -28,11 +28,22 @@ const cron = new Cron(schedule, { timezone: "UTC", catch: (error) => console.err
   // the second of its reference time.
   const [period] = cron.previousRuns(1, new Date(Date.now() + 1_000));
 
-  const outcome = await locker.tryWithLock("report", (lease) => reportOnce(lease, period.toISOString()));
-  if (!outcome?.result) console.log(`Skipped ${period.toISOString()}`);
+  const hasRun = await unlessHeld((lease) => reportOnce(lease, period.toISOString()));
+  if (!hasRun) console.log(`Skipped ${period.toISOString()}`);
 });
 process.once("SIGTERM", shutDown).once("SIGINT", shutDown);
 console.log(`The next report is due at ${cron.nextRun().toISOString()}`);
+
+/** Skips if the key is held, but waits for the servers. Otherwise every replica could miss this period. */
+async function unlessHeld(job) {
+  try {
+    return (await locker.tryWithLock("report", job))?.result;
+  } catch (error) {
+    if (error.code !== "QUARANTINED" && error.code !== "NO_QUORUM") throw error;
+    // Another replica may have finished by then, which the row will show.
+    return locker.withLock("report", job);
+  }
+}
 
 /** The lock keeps two reports from overlapping, and the row keeps a period from starting twice. */
 async function reportOnce(lease, period) {

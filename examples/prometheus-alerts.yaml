@@ -3,9 +3,8 @@
 groups:
   - name: quorum-lock
     rules:
-      # No lock can be acquired, even a free one, because too few backends are voting or their settings differ. Either all
-      # calls fail, or processes are waiting in vain without the backends that a lock needs: a majority of the members,
-      # and a majority of their list, in which spares count too.
+      # No lock can be acquired, even a free one, because too few backends are voting or they refuse this list. Either all
+      # calls fail, or processes are waiting in vain without a majority of their backends.
       - alert: LocksUnavailable
         expr: >
           (
@@ -13,10 +12,7 @@ groups:
             unless sum by (job) (increase(dlock_lock_acquired_total[3m])) > 0
           ) or sum by (job) (
             sum by (job, instance) (dlock_lock_waiters) > 0
-            and (
-              2 * sum by (job, instance) (dlock_backend_state{dlock_state="voting"}) <= max by (job, instance) (dlock_servers)
-              or 2 * sum by (job, instance) (dlock_backend_state{dlock_state=~"voting|spare"}) <= sum by (job, instance) (dlock_backend_state)
-            )
+            and 2 * sum by (job, instance) (dlock_backend_state{dlock_state="voting"}) <= sum by (job, instance) (dlock_backend_state)
             unless sum by (job, instance) (increase(dlock_lock_acquired_total[1m])) > 0
           )
         for: 1m

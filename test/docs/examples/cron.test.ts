@@ -82,6 +82,26 @@ await describeWithAllServers(["redis-7", "postgres"], "the cron guide", () => {
     expect(started.filter((at) => Date.parse(at) % 2_000 !== 0)).toEqual([]);
   });
 
+  test("its example starts a period that falls into a quarantine", async () => {
+    const [database, servers] = [await startPostgres(), await startRedises(3)];
+    onTestFinished(async () => void (await Promise.all([database, ...servers].map((each) => each.stop()))));
+    // The quarantine then lasts five seconds, which is longer than a period.
+    await initServers(servers, { maxValidityMs: 3_000 });
+    const { periods, output } = startReplica({
+      QUORUM_LOCK_BACKENDS: servers.map(({ url }) => url).join(),
+      QUORUM_LOCK_MAX_VALIDITY: "3s",
+      DATABASE_URL: database.url,
+      SCHEDULE: "*/2 * * * * *",
+    });
+    const until = (what: string, isDone: () => boolean): Promise<void> =>
+      waitUntil({ what, timeoutMs: 30_000, detail: output }, async () => isDone());
+    await until("a report", () => periods("Finished").length > 0);
+
+    await Promise.all(servers.map((server) => server.restart({ empty: true })));
+    const next = new Date(Math.ceil(Date.now() / 2_000) * 2_000).toISOString();
+    await until(`the report of ${next}`, () => periods("Finished").includes(next));
+  });
+
   test("its NestJS module reports once, although its replicas start one after the other", async () => {
     const project = await install(["typescript", "@types/node", "undici-types", "ioredis", "@nestjs"]);
     onTestFinished(() => project.remove());

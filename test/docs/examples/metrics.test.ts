@@ -137,18 +137,16 @@ await describeWithServer("prometheus", "the dashboard and the alerts", (name) =>
     }));
 
   test.each([
-    { members: 1, voting: 1, spare: 2, faulty: 0, locks: 0, fires: false },
-    { members: 3, voting: 2, spare: 3, faulty: 1, locks: 0, fires: false },
-    { members: 1, voting: 0, spare: 2, faulty: 1, locks: 0, fires: true },
-    { members: 1, voting: 1, spare: 0, faulty: 2, locks: 0, fires: true },
-    { members: 3, voting: 1, spare: 0, faulty: 2, locks: 9, fires: false },
-  ])("a waiter's alert follows the rule for a lock: %o", ({ members, voting, spare, faulty, locks, fires }) =>
+    { voting: 1, faulty: 0, locks: 0, fires: false },
+    { voting: 2, faulty: 1, locks: 0, fires: false },
+    { voting: 2, faulty: 2, locks: 0, fires: true },
+    { voting: 1, faulty: 2, locks: 0, fires: true },
+    { voting: 1, faulty: 2, locks: 9, fires: false },
+  ])("a waiter's alert follows the rule for a lock: %o", ({ voting, faulty, locks, fires }) =>
     expectAlert("LocksUnavailable", fires, {
       dlock_lock_waiters: "1x30",
       dlock_lock_acquired_total: `0+${locks}x30`,
-      dlock_servers: `${members}x30`,
       'dlock_backend_state{dlock_state="voting"}': `${voting}x30`,
-      'dlock_backend_state{dlock_state="spare"}': `${spare}x30`,
       'dlock_backend_state{dlock_state="faulty"}': `${faulty}x30`,
     }),
   );
