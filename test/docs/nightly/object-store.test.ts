@@ -1,5 +1,6 @@
 /** The example of docs/internals/writing-an-adapter.md: the conformance list, and a quorum of it. */
 import { describe, expect, test } from "vitest";
+import { listOf, stampOf } from "../../../src/core/protocol/stamp.js";
 import { openSession } from "../../../src/core/store/session.js";
 import { createLocker } from "../../../src/core/api/create-locker.js";
 import { objectStore } from "../examples/object-store.js";
@@ -7,13 +8,12 @@ import { itConforms } from "../../stores/every/conformance.js";
 import { startTinyObjectStore } from "../examples/tiny-object-store.js";
 
 const DEPLOYMENT = {
-  backends: 3,
-  quorum: 2,
+  list: { id: "test", servers: ["a", "b", "c"], durable: 0, quorum: 2 },
   maxValidityMs: 60_000,
   clockSkewMs: 60_000,
   quarantineMs: 61_000,
   tokenRetentionMs: 3_600_000,
-  restartGuard: "auto",
+  restartGuard: "on",
 } as const;
 
 describe("object-store: conformance", () => {
@@ -51,7 +51,8 @@ describe("the example adapter over object stores", () => {
     try {
       const backend = objectStore(server.url);
       const [session, operator] = [openSession(backend, DEPLOYMENT), openSession(backend, DEPLOYMENT)];
-      await session.endQuarantine((await session.status()).identity.incarnation);
+      const { incarnation } = (await session.status()).identity;
+      await session.writeStamp({ incarnation, stamp: stampOf(listOf(DEPLOYMENT)), skipsQuarantine: true });
       server.holdUp(async () => void (await operator.quarantine()));
       const proposal = BigInt(Date.now()) * 1000n;
       const reply = await session.acquire({ key: "k", owner: "o", ttlMs: 10_000, proposal });

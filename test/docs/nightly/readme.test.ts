@@ -16,11 +16,11 @@ await describeWithAllServers([...QUORUM, "postgres"], "from a fresh clone,", () 
   test("the README leads to a guarded write", async () => {
     const { clone, commandsOf, shell } = await setUp();
     const [inClone = "", steps = "", ...unread] = commandsOf("README.md");
-    const [, withDocker = "", withoutDocker = "", init = ""] = commandsOf("docs/start.md");
+    const [, withDocker = "", withoutDocker = ""] = commandsOf("docs/start.md");
     expect(unread).toEqual([]);
     expect(steps).toContain(withDocker);
 
-    expect(await shell(steps.replace(withDocker, withoutDocker + init))).toMatch(
+    expect(await shell(steps.replace(withDocker, withoutDocker))).toMatch(
       /^Added 20 to 100, with token \d+$/m,
     );
     // The second line runs the core tests, as CI does.
@@ -29,7 +29,7 @@ await describeWithAllServers([...QUORUM, "postgres"], "from a fresh clone,", () 
 
   test("the start page leads to a rejected stale write", async () => {
     const { project, ports, postgres, commandsOf, shell } = await setUp();
-    const [install, withDocker, servers, init, ...unread] = commandsOf("docs/start.md");
+    const [install, withDocker, servers, backends, ...unread] = commandsOf("docs/start.md");
     expect(unread).toEqual([]);
 
     const database = new pg.Pool({ connectionString: postgres.url });
@@ -40,7 +40,7 @@ await describeWithAllServers([...QUORUM, "postgres"], "from a fresh clone,", () 
       ${install}
       test -f ${/\S+\.yaml/.exec(withDocker ?? "")?.[0]}
       ${servers}
-      ${init}
+      ${backends}
       quorum-lock check
       kill $!
       node stale.mjs
