@@ -53,7 +53,7 @@ describe("the example adapter over object stores", () => {
       const [session, operator] = [openSession(backend, DEPLOYMENT), openSession(backend, DEPLOYMENT)];
       const { incarnation } = (await session.status()).identity;
       await session.writeStamp({ incarnation, stamp: stampOf(listOf(DEPLOYMENT)), skipsQuarantine: true });
-      server.holdUp(async () => void (await operator.quarantine()));
+      server.holdUp(() => operator.quarantine());
       const proposal = BigInt(Date.now()) * 1000n;
       const reply = await session.acquire({ key: "k", owner: "o", ttlMs: 10_000, proposal });
       expect(reply.kind).toBe("quarantined");
