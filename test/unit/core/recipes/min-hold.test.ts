@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import type { Locker } from "../../../../src/index.js";
-import { startedClient, startedStage, type ClientOptions } from "../locker/stage.js";
+import { startedClient, startedStage, wipe, type ClientOptions } from "../locker/stage.js";
 
 const DEFAULTS = { ttlMs: 10_000, maxValidityMs: 30_000, fanOut: "auto" } as const;
 const noWork = (): void => undefined;
@@ -119,6 +119,45 @@ test("a call that fails to get all of its keys holds none", async () => {
   await stage.wait(rival.acquire("l"));
   expect(await stage.wait(locker.tryWithLock(["k", "l"], { minHoldMs: 300_000 }, noWork))).toBeUndefined();
   expect(await isHeldAt(1_000)).toBe(false);
+});
+
+test("a call that is aborted before its callback starts leaves no hold", async () => {
+  const { stage, locker, links, isHeldAt } = await setUp();
+  links[2]?.setDelay({ toMs: [300, 300], backMs: [300, 300] });
+  const controller = new AbortController();
+  const options = { minHoldMs: 600_000, signal: controller.signal };
+  const call = locker.withLock("k", options, () => expect.fail("it ran"));
+  await stage.time.advance(200);
+  expect((await stage.owners("k")).filter(Boolean)).toHaveLength(2);
+
+  controller.abort();
+  expect(await stage.error(call)).toMatchObject({ code: "ABORTED" });
+  expect(await isHeldAt(5_000)).toBe(false);
+});
+
+test("exactly one host runs a job whose time falls into a quarantine", async () => {
+  const { stage, locker, rival } = await setUp();
+  wipe(stage);
+  const calls = [locker, rival].map((host) => host.tryWithLock("k", { minHoldMs: 5_000 }, () => "ran"));
+  const results = await stage.wait(Promise.all(calls));
+  expect(results.flatMap((each) => each?.result ?? [])).toEqual(["ran"]);
+});
+
+test("a host that is cut off gives up before another host's hold has ended", async () => {
+  const { stage, locker, links, rival } = await setUp();
+  for (const link of links) link.kill();
+  const cutOff = locker.tryWithLock("k", { minHoldMs: 20_000 }, () => expect.fail("it ran twice"));
+  void stage.time.sleep(19_000).then(() => links.forEach((link) => link.revive()));
+  await stage.wait(rival.tryWithLock("k", { minHoldMs: 20_000 }, noWork));
+  expect(await stage.error(cutOff)).toMatchObject({ code: "NO_QUORUM" });
+});
+
+test("a job survives an outage that is shorter than half of its hold", async () => {
+  const { stage, locker, links } = await setUp();
+  for (const link of links) link.kill();
+  void stage.time.sleep(8_000).then(() => links.forEach((link) => link.revive()));
+  const call = locker.tryWithLock("k", { minHoldMs: 20_000 }, () => "ran");
+  expect(await stage.wait(call)).toMatchObject({ result: "ran" });
 });
 
 test.each([
