@@ -44,7 +44,7 @@ const PATTERNS = {
   exhaustive: /^test\/exhaustive\//,
   specification: /^test\/docs\/specification\/|\/specification-rules\./,
   "planted-bugs": /^test\/planted\/nightly\/mutants\./,
-  properties: /^test\/properties\/(?!slow|.*(each-request|reconfiguration))/,
+  properties: /^test\/properties\/(?!slow|.*each-request)/,
   "each-request": /^test\/properties\//,
   "property-rules": /\/nightly\/(property|run)-rules\./,
   "other-rules": /\/nightly\/\w+-rules\./,

@@ -43,7 +43,7 @@ export const CORE_BUGS: Readonly<Record<string, Edit & { readonly needs: readonl
     put: "if (this.#attempts === 1) await awaitBriefly(core, ttlMs,",
     needs: [ENDINGS, "aborted"],
   },
-  "a deferred member is asked again after the release": {
+  "a deferred backend is asked again after the release": {
     file: "src/core/locker/vote/fan-out",
     find: 'locks.deferral === undefined || locks.stage !== "live"',
     put: "locks.deferral === undefined",

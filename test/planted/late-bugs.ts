@@ -2,12 +2,20 @@
  * Bugs in the rules for requests that arrive late. Random simulations rarely reach the histories that need
  * these rules.
  */
-import type { BugWithHistory } from "./membership-bugs.js";
+import type { Edit } from "./edit.js";
+
+interface LateBug {
+  /** The rule that the bug removes. */
+  readonly without: string;
+  readonly edits: readonly Edit[];
+  /** The name of the test that must fail. */
+  readonly history: string;
+}
 
 const ATTEMPT = "src/core/locker/vote/attempt";
 
 /** `nightly/late-rules.test.ts` runs the history of each bug. */
-export const LATE_BUGS: readonly BugWithHistory[] = [
+export const LATE_BUGS: readonly LateBug[] = [
   {
     without: "an acquire that was never answered is released again later",
     edits: [

@@ -23,10 +23,6 @@ const EXTENSION = "src/core/protocol/extension";
 const RECORD = "src/core/protocol/lock-record";
 const OWNER = "src/core/protocol/owner";
 const METADATA = "src/core/protocol/metadata";
-const MEMBERSHIP_RULES = "src/core/protocol/membership";
-const BOOTSTRAPPER = "src/core/locker/membership/bootstrapper";
-const MEMBERSHIP_VIEW = "src/core/locker/membership/view";
-const RECONFIGURATION = "src/core/protocol/reconfiguration";
 const RUNNING_ATTEMPT = "src/core/locker/vote/attempt";
 const FAN_OUT = "src/core/locker/vote/fan-out";
 const LEASE = "src/core/locker/hold/held-lease";
@@ -37,7 +33,6 @@ const BATCHES = "src/core/store/batches";
 const COUNTED_BATCH = "src/core/store/counted-batch";
 const LANE = "src/core/store/lane";
 const HELD_LOCKS = "src/core/store/held-locks";
-const METADATA_READER = "src/core/store/metadata-reader";
 const WAIT_QUEUE = "src/core/protocol/key-queue";
 const WAKE_UPS = "src/core/locker/wait/wait-queue";
 const ACQUIRE_EACH = "src/core/recipes/acquire-each";
@@ -80,72 +75,6 @@ const REMEMBERED_VERSION_ALWAYS_FITS: Edit = {
 type Planted = Pick<Mutant, "name" | "profile"> & Partial<Mutant> & (Edit | Pick<Mutant, "edits">);
 
 const PLANTED: readonly Planted[] = [
-  {
-    name: "the quorums of consecutive memberships do not intersect",
-    file: RECONFIGURATION,
-    find: "if (minVotes + goal.quorum > union.length)",
-    put: "if (true)",
-    profile: "growing",
-    // About one world in ninety shows it.
-    worlds: 400,
-  },
-  {
-    name: "a bootstrap needs a majority only",
-    file: MEMBERSHIP_RULES,
-    find: "return version === BOOTSTRAPPING ? ids.length : quorum;",
-    put: "return quorum;",
-    profile: "founding",
-    worlds: 200,
-  },
-  {
-    name: "a win skips the split-brain check",
-    edits: [
-      {
-        file: RUNNING_ATTEMPT,
-        find: "!this.#splitBrainCheck.delaysWin(tally, this.#startedAt, now)",
-        put: "true",
-      },
-      {
-        file: "src/core/locker/vote/split-brain-check",
-        find: "this.#repliedWithoutMembership(now) !== NO_ENDPOINTS",
-        put: "false",
-      },
-    ],
-    profile: "outdated",
-  },
-  {
-    name: "a server is reclaimed without a quarantine",
-    file: METADATA,
-    find: "quarantinedUntil: untilMs,",
-    put: "",
-    profile: "outdated",
-  },
-  {
-    name: "a lock that a server shows in its quarantine is overlooked",
-    file: "src/core/locker/vote/split-brain-check",
-    find: "lockedMs === undefined",
-    put: "true",
-    profile: "outdated",
-  },
-  {
-    name: "an empty server votes without a membership",
-    file: MEMBERSHIP_RULES,
-    find: "return stored !== undefined && isSameMembership(membership, stored) && stored.ids.includes(stored.self);",
-    put: "return stored === undefined || (isSameMembership(membership, stored) && stored.ids.includes(stored.self));",
-    profile: "moving",
-  },
-  {
-    name: "a client counts a majority of its endpoint list",
-    edits: [
-      {
-        file: MEMBERSHIP_VIEW,
-        find: "quorum: membership === undefined ? this.#ownQuorum : quorumOf(membership),",
-        put: "quorum: this.#ownQuorum,",
-      },
-      NO_INVARIANTS,
-    ],
-    profile: "moving",
-  },
   {
     name: "no drift term",
     file: VALIDITY,
@@ -276,35 +205,11 @@ const PLANTED: readonly Planted[] = [
     profile: "bounds",
   },
   {
-    name: "servers that have just restarted start after the pause",
-    file: BOOTSTRAPPER,
-    find: "!isOperator && this.#hasJustRestarted",
-    put: "false",
-    profile: "rebooted",
-  },
-  {
-    name: "a new deployment starts without a pause",
-    file: BOOTSTRAPPER,
-    find: "return Math.min(this.#pauseMs, Math.ceil(this.#view.pauseLeftMs(this.#parts.system.now())));",
-    put: "return 0;",
-    profile: "wiped",
-    worlds: 500,
-  },
-  {
-    name: "late votes count on a lone server that isn't durable",
-    file: "src/core/protocol/deadlines",
-    find: "capabilities.durable",
+    name: "servers that have just restarted count as new",
+    file: "src/core/protocol/stamp",
+    find: "isInit || areNew(blank)",
     put: "true",
-    profile: "sluggishWiped",
-    worlds: 500,
-  },
-  {
-    name: "a holder sends no heartbeats",
-    file: "src/core/locker/query/heartbeat",
-    find: "this.#probe(endpoint);",
-    put: ";",
-    profile: "wiped",
-    worlds: 500,
+    profile: "rebooted",
   },
   {
     name: "a minority decides",
@@ -314,7 +219,6 @@ const PLANTED: readonly Planted[] = [
         find: "return Math.floor(n / 2) + 1;",
         put: "return Math.max(1, Math.floor(n / 2));",
       },
-      { file: "src/core/protocol/membership", find: "if (2 * quorum <= ids.length)", put: "if (false)" },
       NO_INVARIANTS,
     ],
     seenBy: ["exclusion", "tokens"],
@@ -529,7 +433,7 @@ const PLANTED: readonly Planted[] = [
   {
     name: "no quarantine",
     file: METADATA,
-    find: "0 : nowMs + quarantineMs",
+    find: "nowMs + quarantineMs : 0",
     put: "0 : 0",
     profile: "memory",
     worlds: 100,
@@ -537,8 +441,8 @@ const PLANTED: readonly Planted[] = [
   {
     name: "a restarted server votes before a lock has been copied",
     file: METADATA,
-    find: "0 : nowMs + quarantineMs",
-    put: "0 : nowMs + 20",
+    find: "nowMs + quarantineMs : 0",
+    put: "nowMs + 20 : 0",
     profile: "uncopied",
     worlds: 200,
   },
@@ -562,8 +466,8 @@ const PLANTED: readonly Planted[] = [
   {
     name: "half a quarantine",
     file: METADATA,
-    find: "0 : nowMs + quarantineMs",
-    put: "0 : nowMs + quarantineMs / 2",
+    find: "nowMs + quarantineMs : 0",
+    put: "nowMs + quarantineMs / 2 : 0",
     profile: "memory",
     worlds: 300,
   },
@@ -642,7 +546,7 @@ const PLANTED: readonly Planted[] = [
   {
     name: "a straggler is not released",
     file: ATTEMPT,
-    find: 'return indexesOf(tally, (state) => state !== "held" && state !== "quarantined");',
+    find: 'return indexesOf(tally, (state) => state !== "held" && state !== "quarantined" && state !== "blank");',
     put: 'return indexesOf(tally, (state) => state === "known" || state === "granted");',
     seenBy: ["leaks"],
     profile: "graceful",
@@ -700,8 +604,8 @@ const PLANTED: readonly Planted[] = [
   {
     name: "the metadata of a failover and back is missing in the metadata record",
     file: MEMORY,
-    find: "incarnation = newIncarnation();\n            startedAtMs",
-    put: 'if (data === "lost") incarnation = newIncarnation();\n            startedAtMs',
+    find: "incarnation = newIncarnation();\n            restartedAtMs",
+    put: 'if (data === "lost") incarnation = newIncarnation();\n            restartedAtMs',
     profile: "failover",
     worlds: 200,
   },
@@ -747,39 +651,23 @@ const PLANTED: readonly Planted[] = [
     find: "Math.max(0, metadata.quarantinedUntil - nowMs)",
     put: "metadata.quarantinedUntil === 0 ? 0 : Math.max(1, metadata.quarantinedUntil - nowMs)",
     seenBy: ["liveness"],
-    profile: "strict",
+    profile: "ordinary",
     worlds: 50,
   },
   {
-    name: "a bootstrap applies to any incarnation",
+    name: "a stamp applies to any incarnation",
     file: METADATA,
-    find: "metadata.incarnation !== incarnation || metadata.quarantinedUntil === 0",
-    put: "metadata.quarantinedUntil === 0",
+    find: "current.incarnation !== incarnation",
+    put: "false",
     profile: "proxied",
     worlds: 5_000,
   },
   {
-    name: "one backend with other settings stops all",
-    file: "src/core/locker/membership/problems",
-    find: "usable >= quorum && !areOthersNew",
-    put: "false",
-    seenBy: ["liveness"],
-    profile: "strayed",
-    worlds: 200,
-  },
-  {
-    name: "a backend with other settings votes",
-    file: METADATA_READER,
-    find: "!metadataFits(found, expected)",
-    put: "false",
-    profile: "strayed",
-  },
-  {
-    name: "repairing a metadata record starts no quarantine",
+    name: "a backend with another stamp votes",
     file: METADATA,
-    find: "return newMetadata(expected, fresh, { membership: WAS_IN_USE });",
-    put: "return { ...newMetadata(expected, fresh, { membership: WAS_IN_USE }), quarantinedUntil: 0 };",
-    profile: "strayed",
+    find: "stamp.isRetired || !isSameList(stamp, list) ||",
+    put: "",
+    profile: "moving",
   },
   {
     name: "a reservation lasts twenty times too long",
@@ -859,7 +747,7 @@ const PLANTED: readonly Planted[] = [
     find: 'states.includes("held") && hasQuorum(tally, hasVoted)',
     put: 'states.includes("held")',
     seenBy: ["refusals"],
-    profile: "strict",
+    profile: "ordinary",
   },
   {
     name: "a call wakes nobody",

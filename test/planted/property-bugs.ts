@@ -19,7 +19,7 @@ export const PROPERTY_BUGS: Readonly<Record<string, PropertyBug>> = {
     violates: "a call waits as long as it was asked to",
     foundBy: ["locks"],
   },
-  "a release counts a member that is down": {
+  "a release counts a server that is down": {
     file: "src/core/locker/vote/release",
     find: "this.#pending + this.#faults === 0",
     put: "true",
@@ -110,10 +110,17 @@ export const PROPERTY_BUGS: Readonly<Record<string, PropertyBug>> = {
     violates: "no stale write is accepted",
     foundBy: ["locks"],
   },
+  "a server votes for any list": {
+    file: "src/core/protocol/metadata",
+    find: "!isSameList(stamp, list)",
+    put: "false",
+    violates: "a wrong list is refused",
+    foundBy: ["lists"],
+  },
   "an attempt needs one vote more than a quorum": {
     file: "src/core/protocol/quorum",
-    find: "members >= rule.quorum",
-    put: "members > rule.quorum",
+    find: "count >= quorum",
+    put: "count > quorum",
     violates: "a majority is enough to make progress",
     foundBy: ["slow/each-request", "acquire and release"],
   },

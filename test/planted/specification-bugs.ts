@@ -13,11 +13,4 @@ export const SPECIFICATION_BUGS: readonly SpecificationBug[] = [
     put: '"behind"',
     seenIn: "tally",
   },
-  { file: "src/core/protocol/quorum", find: ">= rule.listMajority", put: ">= 0", seenIn: "isEnough" },
-  {
-    file: "src/core/protocol/reconfiguration",
-    find: "if (minVotes + goal.quorum > union.length)",
-    put: "",
-    seenIn: "nextStep",
-  },
 ];

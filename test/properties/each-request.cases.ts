@@ -108,8 +108,15 @@ export const OPERATIONS = {
 /** These send more requests, or take longer. */
 export const LONG_OPERATIONS = {
   "write lock": { steps: [{ call: "withWrite", workMs: 100 }] },
-  "the first lock on new servers": { members: 0, steps: [{ call: "acquire", keys: a.keys, workMs: 100 }] },
-  bootstrap: { members: 0, steps: [{ call: "bootstrap" }, { call: "acquire", keys: a.keys, afterMs: 200 }] },
+  "the first lock on new servers": { stamped: 0, steps: [{ call: "acquire", keys: a.keys, workMs: 100 }] },
+  bootstrap: { stamped: 0, steps: [{ call: "bootstrap" }, { call: "acquire", keys: a.keys, afterMs: 200 }] },
+  changeServers: { stamped: 1, steps: [{ call: "changeServers", host: 3 }, rival] },
+  "a wrong list": {
+    steps: [
+      { call: "withLock", keys: a.keys, workMs: 1_000, faults: [onBareMajority] },
+      { ...rival, wrongList: { keeps: 1, adds: 2 } },
+    ],
+  },
   quarantine: {
     steps: [
       { call: "withLock", keys: a.keys, workMs: 5_000, faults: [onBareMajority] },
@@ -134,20 +141,6 @@ export const LONG_OPERATIONS = {
     steps: [
       { call: "withLock", keys: a.keys, waitMs: 0, workMs: 100 },
       { call: "withLock", keys: a.keys, host: 2, waitMs: 0, workMs: 100 },
-    ],
-  },
-} satisfies Record<string, Omit<Scenario, "servers">>;
-
-/** It lasts two quarantines, and sends nearly a thousand requests. */
-export const RECONFIGURATION = {
-  changeServers: {
-    members: 1,
-    steps: [
-      { call: "changeServers", host: 3 },
-      // The call needs a spare, so it can't win during their quarantine. Polling through all of it would
-      // double the requests.
-      { call: "withLock", keys: ["b"], afterMs: 31_500 },
-      { ...rival, afterMs: 8_500 },
     ],
   },
 } satisfies Record<string, Omit<Scenario, "servers">>;

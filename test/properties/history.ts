@@ -18,7 +18,7 @@ export interface History {
   /**
    * Locks that were still on a server, although nobody wanted them and their host could have released them.
    */
-  readonly leftovers: string[];
+  readonly unwantedLocks: string[];
   /** Releases that reported success while the next caller could not have had the key. */
   readonly earlyReleases: string[];
   /** Leases that ended without their holder being told. */
@@ -98,7 +98,7 @@ export function emptyHistory(scenario: Scenario): History {
     answers: [],
     faults: [],
     unprotected: [],
-    leftovers: [],
+    unwantedLocks: [],
     earlyReleases: [],
     silentLosses: [],
     surprises: [],

@@ -1,10 +1,9 @@
 import { expect, test } from "vitest";
 import { fc } from "../tools/fast-check.js";
-import { PROPERTIES, violationsOf } from "./properties.js";
+import { violationsOf } from "./properties.js";
 import { itHoldsInRandomScenarios } from "./random.cases.js";
 import type { Step } from "./scenario.js";
 import { report } from "./report.js";
-import type { Scenario } from "./scenario.js";
 import { play } from "./world/play.js";
 
 itHoldsInRandomScenarios("locks", 300);
@@ -25,47 +24,41 @@ test("a last attempt that the end of the wait cuts short doesn't blame a quarant
   expect(history.log.join("\n")).toContain("finds the lock held");
 });
 
-const [TTL_MS, WORK_MS] = [10_000, 15_000];
-
-/** The waiter can't tell the holder's restored lock from a stale client's. See `split-brain-check.ts`. */
-function lockOnWipedServer(waiter: { readonly host: number; readonly waitMs?: number }): Scenario {
+test.for([
+  { host: 1, who: "has lost that server too" },
+  { host: 2, who: "still reaches that server" },
+])("a lock that is left on a wiped server delays no waiter that $who", async ({ host }) => {
   const faults = [
     { fault: "data loss", servers: [0], forMs: 3, at: "call" },
     { fault: "lost requests", servers: [0], forMs: 60_000, at: "end" },
   ] as const;
-  return {
+  const history = await play({
     steps: [
-      { call: "withLock", keys: ["a"], ttlMs: TTL_MS, workMs: WORK_MS, faults },
-      { call: "acquire", keys: ["a"], workMs: 10, afterMs: 100, ...waiter },
+      { call: "withLock", keys: ["a"], workMs: 15_000, faults },
+      { call: "acquire", keys: ["a"], workMs: 10, afterMs: 100, host },
     ],
     servers: [{ kind: "scripted" }, { kind: "scripted" }, { kind: "scripted" }],
-  };
-}
-
-test.for([
-  { host: 1, who: "has lost that server too" },
-  { host: 2, who: "still reaches that server" },
-])("a lock that is left on a wiped server costs at most its TTL if the waiter $who", async ({ host }) => {
-  const history = await play(lockOnWipedServer({ host }));
+  });
   expect(violationsOf(history)).toEqual([]);
   const [holder, waiter] = history.holds;
-  const delayMs = Number(waiter?.fromMs) - Number(holder?.releasedAtMs);
-  expect(delayMs).toBeGreaterThan(TTL_MS / 2);
-  expect(delayMs).toBeLessThan(TTL_MS);
+  expect(Number(waiter?.fromMs) - Number(holder?.releasedAtMs)).toBeLessThan(1_000);
 });
 
-test("a shorter wait for that lock may end without a quorum, but only soon after such a loss", async () => {
-  const history = await play(lockOnWipedServer({ host: 1, waitMs: WORK_MS + 100 }));
-  const waiter = history.calls[1] ?? expect.fail("no second call");
-  expect(waiter.outcome).toBe("NO_QUORUM");
+test("locking resumes if all data is lost, and hosts then start one by one", async () => {
+  const lossOfAll = { fault: "data loss", forMs: 782, at: "halfway" } as const;
+  const partition = { fault: "partition", forMs: 55, at: "call", request: 3 } as const;
+  const lossOfOne = { fault: "data loss", servers: [1], forMs: 3, at: "halfway", request: 1 } as const;
+  const history = await play({
+    steps: [
+      { call: "withLock", keys: ["a"], workMs: 10, faults: [lossOfAll, partition] },
+      { call: "acquire", keys: ["a"], workMs: 10, host: 2, afterMs: 980, faults: [lossOfOne] },
+      { call: "forceRelease", key: "a" },
+      { call: "acquire", keys: ["a", "b"], workMs: 10, host: 3 },
+    ],
+    servers: [{ kind: "compare-and-swap" }, { kind: "scripted" }, { kind: "scripted" }],
+    seed: 879,
+  });
   expect(violationsOf(history)).toEqual([]);
-
-  const progress = PROPERTIES["a majority is enough to make progress"];
-  for (const fault of history.faults) expect(progress({ ...history, faults: [fault] })).toHaveLength(1);
-  expect(progress({ ...history, holds: [] })).toHaveLength(1);
-  expect(
-    progress({ ...history, calls: [{ ...waiter, endedAtMs: Number(waiter.endedAtMs) + 45_000 }] }),
-  ).toHaveLength(1);
 });
 
 // Random scenarios rarely have a short lock beside one dead server, and no other fault.

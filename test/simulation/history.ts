@@ -10,10 +10,6 @@ interface Assumptions {
   readonly wallClocksAgree: boolean;
   /** Locks expire by clocks within the drift bound, not at arbitrary moments. */
   readonly expiryByClock: boolean;
-  /**
-   * Another backend survived every data loss, so no deployment was bootstrapped again while locks were held.
-   */
-  readonly somethingRemembers: boolean;
   /** No operator moves the deployment to other servers, which leaves a dead holder's lock behind. */
   readonly sameServers: boolean;
   /** Nothing goes wrong that could cost a waiter its turn. */

@@ -38,7 +38,7 @@ export async function expectNoHarm(changes: Partial<OverloadPlan>): Promise<void
   const hosts = changes.hosts ?? USUAL.hosts;
   expect(share).toBeGreaterThan(0.7);
   expect({ servedHosts, lostLeases }).toEqual({ servedHosts: hosts, lostLeases: 0 });
-  // The three holders may each have a spare connection, and a backup connection may come and go.
+  // The three holders may each have an idle connection, and a backup connection may come and go.
   expect(mostConnections).toBeLessThanOrEqual(hosts + 4);
 }
 

@@ -1,12 +1,13 @@
 /**
- * A random world with volatile servers and the default settings, in which servers restart under a holder that
- * can do nothing about it. Its incidents need more steps in the right order than the main simulation's faults
- * ever take, so the seed only decides their timing and the roles of the servers. No overlap is excused here.
+ * A random world with the default settings, in which servers are first used, restart under a holder that can
+ * do nothing about it, meet wrong lists, and are changed. Its incidents need more steps in the right order
+ * than the main simulation's faults ever take, so the seed only decides their timing and the roles of the
+ * servers. No overlap is excused here.
  */
 import { createLocker } from "../../src/core/api/create-locker.js";
 import type { Locker } from "../../src/core/api/locker.js";
-import type { Lease } from "../../src/index.js";
-import type { RestartGuard } from "../../src/core/store/backend.js";
+import type { Stamp } from "../../src/core/protocol/stamp.js";
+import { QuorumLockError, type Lease, type LockerOptions } from "../../src/index.js";
 import {
   createVirtualTime,
   faulty,
@@ -14,209 +15,186 @@ import {
   type VirtualProcess,
   type VirtualTime,
 } from "../../src/testing/index.js";
-import { VolatileServer } from "./volatile-server.js";
+import { RestartingServer as Server } from "./restarting-server.js";
 
 const KEY = "invoice";
 /** The longest lease, by default. */
 const TTL_MS = 30_000;
-/** Longer than a quarantine and a bootstrap pause. */
+/** Longer than a quarantine. */
 const RECOVERY_MS = 36_000;
-/** Longer than a bootstrap pause. */
-const PAUSE_MS = 3_000;
+/** Far shorter than a quarantine. */
+const PROMPT_MS = 3_000;
+const PINNED = { listId: "pinned" } as const;
 
+/** In a list of kinds, V is a volatile server and D a durable one. */
 export const INCIDENTS = {
-  async "all servers restart under a frozen or partitioned holder"(world) {
-    const servers = await world.deploy(world.pick([1, 3, 3, 5]));
-    await world.silence(await world.hold(servers));
+  // First use
 
-    for (const server of servers) {
-      server.restart();
-      await world.time.advance(world.upTo(1_000));
-    }
-    await world.contend(servers, RECOVERY_MS);
+  "replicas start at once on a list with a durable server": (world) =>
+    startReplicas(world, world.newServers(world.pick(["D", "VVD", "VVD", "VDD", "VVVVD"])), PROMPT_MS),
+
+  async "replicas start at once on volatile servers that have been running"(world) {
+    const servers = world.newServers(world.pick(["V", "VVV", "VVVVV"]));
+    await world.time.advance(RECOVERY_MS);
+    await startReplicas(world, servers, PROMPT_MS);
   },
 
-  async "one server restarts, and the others are flushed"(world) {
-    const servers = await world.deploy(3);
-    await world.silence(await world.hold(servers));
+  "replicas start at once on volatile servers that have just started": (world) =>
+    startReplicas(world, world.newServers(world.pick(["V", "VVV"])), RECOVERY_MS),
 
-    const restarted = world.pick(servers);
-    for (const server of servers) server.restart({ isNoticeable: server === restarted });
-    await world.contend(servers, RECOVERY_MS);
+  async "the first client dies after it has stamped the durable server"(world) {
+    const [a, b, c] = world.newServers("VVD") as Three;
+    const first = world.newHost([a, b, c]);
+    c.onStamp = () => world.kill(first);
+    void world.tryToHold(first);
+    await world.time.advance(PROMPT_MS);
+
+    await world.contend([a, b, c], PROMPT_MS);
   },
 
-  async "all servers restart on an idle day"(world) {
-    const servers = await world.deploy(world.pick([1, 3]));
-    for (const server of servers) server.restart();
-    await world.time.advance(RECOVERY_MS + world.upTo(RECOVERY_MS));
-    await world.contend(servers, PAUSE_MS);
-  },
+  async "the durable server misses its stamp, and the others restart"(world) {
+    const [a, b, c] = world.newServers("VVD") as Three;
+    c.losesStamps = true;
+    const first = world.newHost([a, b, c]);
+    await world.until(world.tryToHold(first));
+    world.kill(first);
 
-  async "all servers restart, and one dies during the wait"(world) {
-    const servers = await world.deploy(3);
-    for (const server of servers) server.restart();
-
-    const waiter = world.newHost(servers);
-    void world.time.sleep(PAUSE_MS + world.upTo(25_000)).then(() => world.pick(waiter.links).kill());
-    await world.contend(waiter, RECOVERY_MS);
-  },
-
-  async "a bootstrap misses one server, which dies during the wait"(world) {
-    const [a, b, c] = (await world.deploy(3)) as Three;
-    for (const server of [a, b, c]) server.restart();
-
-    c.failBootstrapOnce();
-    const waiter = world.newHost([a, b, c]);
-    void world.time.sleep(2 * PAUSE_MS + world.upTo(20_000)).then(() => waiter.links[2]?.kill());
-    await world.contend(waiter, RECOVERY_MS);
-  },
-
-  async "the members restart beside listed spares"(world) {
-    const { listed } = await restartBesideSpares(world);
-    await world.contend(listed, RECOVERY_MS);
-  },
-
-  async "the members restart while new spares are still quarantined"(world) {
-    const { listed } = await restartBesideSpares(world, { listedForMs: 5_000 + world.upTo(20_000) });
-    await world.contend(listed, RECOVERY_MS);
-  },
-
-  async "a bootstrap misses the spares, and another client repairs them"(world) {
-    const { listed, spares } = await restartBesideSpares(world);
-    for (const spare of spares) spare.failBootstrapOnce();
-    await world.nudge(world.newHost(listed), 1);
-    await world.contend(listed, RECOVERY_MS);
-  },
-
-  async "the only member keeps crashing beside spares, and its holder comes back in between"(world) {
-    // The holder lists five servers, and its rival three, so their majorities need not overlap.
-    const listed = await deployWithSpares(world, { size: 1, spares: 4 });
-    const host = await world.joinedHost(listed);
-    for (const link of host.links.slice(1, 3)) link.kill();
-    const holder = await world.hold(listed, { host });
-    for (const link of holder.links) link.kill();
-    listed[0]?.restart();
-    const rival = world.newHost(listed.slice(0, 3));
-    await world.nudge(rival, 1);
-
-    listed[0]?.restart();
-    for (const link of holder.links) link.revive();
-    await world.time.advance(2_000);
-    for (const link of holder.links.slice(1, 3)) link.kill();
-    await world.time.advance(10_000 + world.upTo(5_000));
-    // Whether the holder keeps its lease doesn't matter, as long as nobody else gets it too.
-    await world.until(holder.lease.extend().catch(() => undefined));
-    await world.silence(holder);
-
-    rival.links[0]?.kill();
-    await world.contend(rival, RECOVERY_MS);
-  },
-
-  async "the only member restarts beside a spare that was tried alone"(world) {
-    const listed = await deployWithSpares(world, { size: 1, spares: 1 });
-    const holder = await world.hold(listed, { host: await world.joinedHost(listed) });
-    await world.nudge(world.newHost(listed.slice(1)), 1);
-
-    await world.silence(holder);
-    listed[0]?.restart();
-    await world.contend(listed, RECOVERY_MS);
-  },
-
-  async "an operator forces the spares to go on, while a holder with the same list reaches the member"(
-    world,
-  ) {
-    const listed = await deployWithSpares(world, { size: 1, spares: 2 });
-    const holder = await world.hold(listed);
-    for (const link of holder.links.slice(1)) link.kill();
-
-    const rival = world.newHost(listed);
-    rival.links[0]?.kill();
-    await world.until(rival.locker.admin.bootstrap({ force: true }));
-    await world.time.advance(10_000 + world.upTo(10_000));
-    // The extension must fail, or the lease would outlast the quarantine of the spares.
-    await world.until(holder.lease.extend().catch(() => undefined));
-    await world.contend(rival, RECOVERY_MS);
-  },
-
-  async "a client asks the only member, while a forced deployment with the same list has the spares"(world) {
-    const listed = await deployWithSpares(world, { size: 1, spares: 2 });
-    const [first, forced] = [await world.joinedHost(listed), world.newHost(listed)];
-    for (const link of [forced.links[0], ...first.links.slice(1)]) link?.kill();
-    await world.until(forced.locker.admin.bootstrap({ force: true }));
-
-    await world.hold(listed, { host: forced });
-    // This call must fail. If it gets the lock, `hold` reports two holders.
-    await world.hold(listed, { host: first }).catch(() => undefined);
-  },
-
-  async "a spare restarts from a snapshot with a released lock"(world) {
-    const listed = await deployWithSpares(world, { size: 3, spares: 2 });
-    const spare = world.pick(listed.slice(3));
-    const holder = await world.hold(listed);
-    const snapshot = await spare.snapshot();
-    await world.until(holder.lease.release());
-    await world.time.advance(100 + world.upTo(5_000));
-
-    await spare.restartFrom(snapshot);
-    await world.contend(holder, 1_000);
-  },
-
-  async "a hook runs init after the members have restarted beside listed spares"(world) {
-    const { listed } = await restartBesideSpares(world);
-    await world.init(listed);
-    await world.nudge(world.newHost(listed), 1);
-    await world.init(listed);
-    await world.contend(listed, RECOVERY_MS);
-  },
-
-  async "a hook runs init after a majority has restarted"(world) {
-    const [a, b, c] = (await world.deploy(3)) as Three;
-    await world.silence(await world.hold([a, b, c]));
     for (const server of [a, b]) server.restart();
-    await world.nudge(world.newHost([a, b, c]), world.pick([0, 1_000]));
+    c.losesStamps = false;
+    await world.contend([a, b, c], PROMPT_MS);
+  },
 
-    await world.init([a, b, c], { force: world.pick([false, true]) });
+  async "a slow first client reads one server before a lock is lost, and the others afterwards"(world) {
+    const [a, b, c] = world.newServers("DDV") as Three;
+    const slow = world.newHost([a, b, c]);
+    for (const link of slow.links.slice(1)) link.hang();
+    const trying = world.tryToHold(slow);
+    await world.time.advance(20);
+
+    b.losesStamps = true;
+    world.kill(await world.hold([a, b, c]));
+    c.restart();
+    b.losesStamps = false;
+    for (const link of slow.links) link.resume();
+    await world.until(trying);
     await world.contend([a, b, c], RECOVERY_MS);
   },
 
-  "a hook runs init after all servers have restarted under a healthy holder": (world) =>
-    initUnderHealthyHolder(world, "auto"),
+  async "a first stamp is delayed until its server has lost a lock"(world) {
+    const [a, b, c] = world.newServers("VVV") as Three;
+    await world.time.advance(RECOVERY_MS);
+    const slow = world.newHost([a, b, c]);
+    // Its requests to A are a few round trips ahead.
+    for (const link of slow.links.slice(1)) link.setDelay({ toMs: [20, 20], backMs: [1, 1] });
+    a.onStamp = () => slow.links.slice(1).forEach((link) => link.hang());
+    const trying = world.tryToHold(slow, "report");
+    await world.time.advance(300);
 
-  "a strict hook runs init under a healthy holder": (world) => initUnderHealthyHolder(world, "strict"),
-
-  async "an operator forces the last server to go on alone"(world) {
-    const [a, b, c] = (await world.deploy(3)) as Three;
-    await world.silence(await world.hold([a, b, c], { without: a }));
-    await world.init([a], { force: true });
-    await world.contend([a], RECOVERY_MS);
+    a.onStamp = () => undefined;
+    world.kill(await world.hold([a, b, c]));
+    for (const server of [b, c]) server.restart();
+    for (const link of slow.links) link.resume();
+    await world.until(trying);
+    await world.contend([a, b, c], RECOVERY_MS);
   },
 
-  async "an operator forces the spares to go on without the members"(world) {
-    const { spares } = await restartBesideSpares(world);
-    await world.init(spares, { force: true });
-    await world.contend(spares, RECOVERY_MS);
+  // Data loss
+
+  async "all servers restart under a frozen or partitioned holder"(world) {
+    const servers = await world.deploy(world.pick(["V", "VVV", "VVV", "VVVVV"]));
+    await world.silence(await world.hold(servers));
+
+    for (const server of servers) server.restart();
+    await world.time.advance(world.upTo(20_000));
+    await world.contend(servers, RECOVERY_MS);
   },
 
-  async "a forced membership misses the spares, and a client repairs them"(world) {
-    const { listed, spares } = await restartBesideSpares(world);
-    for (const spare of spares) spare.failBootstrapOnce();
-    // The command fails, since it has reached too few servers.
-    await world.init(listed, { force: true }).catch(() => undefined);
-    await world.contend(listed, RECOVERY_MS);
+  async "all servers are flushed under a frozen or partitioned holder"(world) {
+    const servers = await world.deploy(world.pick(["V", "VVV"]));
+    await world.silence(await world.hold(servers));
+
+    for (const server of servers) server.flush();
+    await world.contend(servers, RECOVERY_MS);
+  },
+
+  async "a majority loses its data under a frozen or partitioned holder"(world) {
+    const [a, b, c] = (await world.deploy(world.pick(["VVV", "VVD"]))) as Three;
+    await world.silence(await world.hold([a, b, c]));
+
+    a.restart();
+    b.flush();
+    await world.contend([a, b, c], RECOVERY_MS);
+  },
+
+  async "the stamped servers restart, while the third has been blank all along"(world) {
+    const [a, b, c] = world.newServers("VVV") as Three;
+    await world.time.advance(RECOVERY_MS);
+    c.losesStamps = true;
+    world.kill(await world.hold([a, b, c]));
+
+    for (const server of [a, b]) server.restart();
+    c.losesStamps = false;
+    await world.contend([a, b, c], RECOVERY_MS);
+  },
+
+  async "all servers restart on an idle day"(world) {
+    const servers = await world.deploy(world.pick(["V", "VVV"]));
+    for (const server of servers) server.restart();
+    await world.time.advance(RECOVERY_MS + world.upTo(RECOVERY_MS));
+    await world.contend(servers, PROMPT_MS);
+  },
+
+  async "all servers restart, and one dies during the quarantine"(world) {
+    const servers = await world.deploy("VVV");
+    for (const server of servers) server.restart();
+
+    const waiter = world.newHost(servers);
+    void world.time.sleep(PROMPT_MS + world.upTo(25_000)).then(() => world.pick(waiter.links).kill());
+    await world.contend(waiter, RECOVERY_MS);
+  },
+
+  async "two servers restart under a running client, while the third stays down"(world) {
+    const [a, b, c] = (await world.deploy(world.pick(["VVV", "VVD"]))) as Three;
+    const host = world.newHost([a, b, c]);
+    await world.nudge(host, 1);
+    host.links[2]?.kill();
+
+    for (const server of [a, b]) server.restart();
+    await world.contend(host, RECOVERY_MS);
+  },
+
+  async "an operator forces two restarted servers to go on without the third"(world) {
+    const [a, b, c] = (await world.deploy("VVV")) as Three;
+    await world.silence(await world.hold([a, b, c]));
+    for (const server of [a, b]) server.restart();
+
+    const operator = world.newHost([a, b, c], { without: [c] });
+    await world.until(operator.locker.admin.bootstrap({ force: true }));
+    await world.contend(world.newHost([a, b, c], { without: [c] }), RECOVERY_MS);
+  },
+
+  async "a hook runs init after a majority has restarted"(world) {
+    const [a, b, c] = (await world.deploy("VVV")) as Three;
+    await world.silence(await world.hold([a, b, c]));
+    for (const server of [a, b]) server.restart();
+
+    await world.init([a, b, c]);
+    await world.init([a, b, c], { force: true });
+    await world.contend([a, b, c], RECOVERY_MS);
   },
 
   async "a server is replaced while the old one still serves its connections"(world) {
-    const [a, b, c] = (await world.deploy(3)) as Three;
-    const replaced = [world.newServer(a.backend.name), b, c];
+    const [a, b, c] = (await world.deploy("VVV")) as Three;
+    const replaced = [new Server(a.backend.name, world.time, { durable: false }), b, c];
     await world.nudge(world.newHost(replaced), 3_000 + world.upTo(5_000));
 
-    await world.silence(await world.hold([a, b, c], { without: c, ttlMs: 10_000 }));
+    await world.silence(await world.hold(world.newHost([a, b, c], { without: [c] }), 10_000));
     await world.contend(replaced, RECOVERY_MS);
   },
 
   async "a quarantined server evicts a lock, and another restarts"(world) {
-    const [a, b, c] = (await world.deploy(3)) as Three;
-    const holder = await world.hold([a, b, c], { without: c });
+    const [a, b, c] = (await world.deploy("VVV")) as Three;
+    const holder = await world.hold(world.newHost([a, b, c], { without: [c] }));
     b.evict();
     await world.time.advance(6_000 + world.upTo(3_000));
     await world.until(holder.lease.extend());
@@ -227,41 +205,196 @@ export const INCIDENTS = {
     await world.contend([a, b, c], 2 * RECOVERY_MS);
   },
 
-  async "a restarted server first gets the membership of retired ones"(world) {
-    const { forgotten, members } = await restartAmongRetired(world);
-    await world.nudge(forgotten, 4_000 + world.upTo(4_000));
-    await world.contend(members, RECOVERY_MS);
-  },
-
   async "one server restarts from a snapshot with a released lock"(world) {
-    const servers = await world.deploy(3);
+    const servers = await world.deploy("VVV");
     const restarted = world.pick(servers);
     const { lease } = await world.hold(servers);
-    const snapshot = await restarted.snapshot();
+    await restarted.save();
     await world.until(lease.release());
     await world.time.advance(100 + world.upTo(5_000));
 
-    await restarted.restartFrom(snapshot);
+    await restarted.restartFromSnapshot();
     await world.contend(servers, 1_000);
   },
 
-  async "a reclaimed server restarts from a snapshot with a stale client's lock"(world) {
-    const { members, taken } = await loseToStaleClient(world);
-    await world.nudge(world.newHost(members), 1_000);
+  // Wrong lists
 
-    await taken.restartFrom(await taken.snapshot());
-    await world.contend(members, RECOVERY_MS);
+  async "clients have a subset, a superset, other servers or another maxValidityMs"(world) {
+    const [a, b, c] = (await world.deploy(world.pick(["VVV", "VVD"]))) as Three;
+    const [d, e] = world.newServers(world.pick(["VV", "VD"])) as Three;
+    const holder = await world.hold(world.newHost([a, b, c], { without: [a] }));
+
+    for (const list of [[a], [a, b], [a, b, d], [a, d, e], [a, b, c, d, e]])
+      await world.refuse(world.newHost(list));
+    await world.refuse(world.newHost([a, b, c], { maxValidityMs: 2 * TTL_MS }));
+
+    await world.until(holder.lease.release());
+    await world.contend([a, b, c], PROMPT_MS);
   },
 
-  async "an operator quarantines a server with a stale client's lock"(world) {
-    const { members, taken } = await loseToStaleClient(world);
-    await world.until(world.newHost(members).locker.admin.quarantine(taken.backend.name));
-    await world.contend(members, RECOVERY_MS);
+  async "a wrong list starts while the one server that would refuse it is silent"(world) {
+    const [a, b, c] = (await world.deploy("VVV")) as Three;
+    const [d, e] = world.newServers("VD") as Three;
+    await world.hold([a, b, c]);
+
+    await world.until(world.tryToHold(world.newHost([d, e, a], { without: [a] })));
+  },
+
+  async "a wrong list takes a restarted server, until an operator repairs it"(world) {
+    const [a, b, c] = (await world.deploy("VVV")) as Three;
+    const holder = await world.hold([a, b, c]);
+    a.restart();
+    await world.nudge(world.newHost([a]), 1);
+
+    await world.nudge(holder, 1_000);
+    await world.refuse(holder);
+    if (await world.succeeds(world.until(holder.lease.extend())))
+      world.wrong.add("a stopped client has extended its lease");
+
+    await world.until(world.newHost([a, b, c]).locker.admin.changeServers());
+    await world.contend(holder, RECOVERY_MS);
+  },
+
+  async "a server restarts under a client that a change has left behind"(world) {
+    const [a, b, c] = (await world.deploy("VVV")) as Three;
+    const [d] = world.newServers("V") as Three;
+    const forgotten = world.newHost([a, b, c]);
+    await world.nudge(forgotten, 1);
+    await world.change([a, b, d], { remove: [c] });
+    await world.refuse(forgotten);
+
+    a.restart();
+    await world.nudge(forgotten, 1_000);
+    await world.contend([a, b, d], RECOVERY_MS);
+  },
+
+  async "a server is listed twice under a pinned id"(world) {
+    const [a, b, c] = (await world.deploy("VVV", PINNED)) as Three;
+    await world.hold(world.newHost([a, b, c], { ...PINNED, without: [a] }));
+
+    await world.refuse(world.newHost([a, a, c], { ...PINNED, hasOtherNames: true }), "SAME_BACKEND");
+  },
+
+  async "a host reaches the only server through a tunnel"(world) {
+    const servers = await world.deploy("D");
+    await world.contend(world.newHost(servers, { hasOtherNames: true }), PROMPT_MS);
+  },
+
+  async "a host with other names for the servers pins the id"(world) {
+    const servers = await world.deploy("VVV", PINNED);
+    await world.refuse(world.newHost(servers, { hasOtherNames: true }));
+    await world.contend(world.newHost(servers, { ...PINNED, hasOtherNames: true }), PROMPT_MS);
+  },
+
+  // Changes
+
+  async "a change is killed and repeated, while clients of both lists compete"(world) {
+    const old = await world.deploy(world.pick(["V", "VVV", "VVD", "VVVVV"]));
+    const kept = old.slice(0, world.pick([1, 2, 3]));
+    const next = [...kept, ...world.newServers(world.pick(["", "V", "D", "VV"]))];
+    const settings = { maxValidityMs: world.pick([TTL_MS / 3, 2 * TTL_MS]) };
+    const remove = old.slice(kept.length);
+    const rivals = [world.newHost(old), world.newHost(next, settings)];
+
+    for (let left = 3; left > 0; left--) {
+      for (const rival of rivals) {
+        for (const link of rival.links) link[world.pick(["kill", "revive", "revive"] as const)]();
+        await world.until(world.tryToHold(rival));
+      }
+      let stamps = Math.ceil(world.upTo(remove.length + 2 * next.length));
+      await world.interruptChange(next, { ...settings, remove }, () => --stamps === 0);
+      await world.time.advance(world.pick([0, RECOVERY_MS, 2 * RECOVERY_MS]));
+    }
+
+    await world.change(next, { ...settings, remove });
+    await world.refuse(world.newHost(old));
+    await world.contend(world.newHost(next, settings), 2 * RECOVERY_MS);
+  },
+
+  async "a change reaches only one server before it fails"(world) {
+    const [a, b, c] = (await world.deploy("DDD")) as Three;
+    const [d] = world.newServers("D") as Three;
+    for (const server of [b, c, d]) server.losesStamps = true;
+    await world.succeeds(world.change([a, b, d], { remove: [c] }));
+    for (const server of [b, c, d]) server.losesStamps = false;
+
+    await competeApart(
+      world,
+      world.newHost([a, b, c], { without: [a] }),
+      world.newHost([a, b, d], { without: [b] }),
+    );
+  },
+
+  async "a change shortens maxValidityMs under a frozen or partitioned holder"(world) {
+    const old = await world.deploy("D");
+    const next = [...old, ...world.newServers("DD")];
+    await world.silence(await world.hold(old));
+
+    await world.change(next, { maxValidityMs: TTL_MS / 3 });
+    await world.contend(world.newHost(next, { maxValidityMs: TTL_MS / 3 }), RECOVERY_MS);
+  },
+
+  async "a change leaves out a quorum of the old list"(world) {
+    const [a, b, c] = (await world.deploy("VVV")) as Three;
+    const next = [a, ...world.newServers("VV")];
+    if (await world.succeeds(world.change(next, { remove: [b, c], without: [b, c] })))
+      await competeApart(world, world.newHost([a, b, c], { without: [a] }), world.newHost(next));
+    await world.contend([a, b, c], PROMPT_MS);
+  },
+
+  async "a change reaches none of the old servers"(world) {
+    const old = await world.deploy("VVV");
+    const next = world.newServers("VVV");
+    if (await world.succeeds(world.change(next, { remove: old, without: old })))
+      await competeApart(world, world.newHost(old), world.newHost(next));
+    await world.contend(old, PROMPT_MS);
+  },
+
+  async "a change misses a server that both lists have"(world) {
+    const [a, b, c] = (await world.deploy("VVV")) as Three;
+    const next = [a, b, c, ...world.newServers("VV")];
+    const list = (await world.succeeds(world.change(next, { without: [c] }))) ? next : [a, b, c];
+
+    const host = world.newHost(list);
+    await world.nudge(host, 1);
+    await world.contend(host, RECOVERY_MS);
+  },
+
+  async "a change swaps a silent server, and keeps the pinned id"(world) {
+    const [a, b, c] = (await world.deploy("VVV", PINNED)) as Three;
+    const next = [a, b, ...world.newServers("V")];
+    const old = world.newHost([a, b, c], { ...PINNED, without: [b] });
+    if (await world.succeeds(world.change(next, { ...PINNED, remove: [c], without: [c] })))
+      await competeApart(world, old, world.newHost(next, { ...PINNED, without: [a] }));
+    await world.contend(old, PROMPT_MS);
+  },
+
+  async "the old servers restart from their snapshots, after a change was killed at its first new stamp"(
+    world,
+  ) {
+    const old = await world.deploy("VVV");
+    const next = world.newServers("V");
+    for (const server of old) await server.save();
+    await world.interruptChange(next, { remove: old }, ({ isRetired }) => !isRetired);
+
+    for (const server of old) await server.restartFromSnapshot();
+    await competeApart(world, world.newHost(old), world.newHost(next));
+  },
+
+  async "all servers restart from their snapshots after a change"(world) {
+    const old = await world.deploy("VVV");
+    const next = [...old, ...world.newServers("VV")];
+    await world.silence(await world.hold(old));
+    for (const server of old) await server.save();
+    await world.change(next, {});
+
+    for (const server of next) await server.restartFromSnapshot();
+    await world.contend(next, RECOVERY_MS);
   },
 } satisfies Readonly<Record<string, (world: World) => Promise<void>>>;
 
 export type Incident = keyof typeof INCIDENTS;
-type Three = readonly [VolatileServer, VolatileServer, VolatileServer];
+type Three = readonly [Server, Server, Server];
 
 /** Resolves to what went wrong in one incident. */
 export async function runRestartWorld(incident: Incident, seed: number): Promise<readonly string[]> {
@@ -270,81 +403,26 @@ export async function runRestartWorld(incident: Incident, seed: number): Promise
   return [...world.wrong];
 }
 
-/** Resolves to the members, followed by spares that a client has listed for some time. */
-async function deployWithSpares(
-  world: World,
-  { size, spares, listedForMs = RECOVERY_MS }: { size: number; spares: number; listedForMs?: number },
-): Promise<readonly VolatileServer[]> {
-  const listed = [...(await world.deploy(size)), ...Array.from({ length: spares }, () => world.newServer())];
-  await world.nudge(world.newHost(listed), 1);
-  await world.time.advance(listedForMs);
-  return listed;
+/** Ten hosts ask for a lock each, and a few of them are killed while the servers are being stamped. */
+async function startReplicas(world: World, servers: readonly Server[], limitMs: number): Promise<void> {
+  const askedAtMs = world.time.trueMs();
+  const calls = Array.from({ length: 10 }, async (_, i) => {
+    const host = world.newHost(servers);
+    for (const link of host.links) link.setDelay({ toMs: [0.5, 1 + world.upTo(30)], backMs: [0.5, 5] });
+    const call = host.locker.acquire(`job ${i}`, { ttlMs: TTL_MS });
+    return i < 3
+      ? Promise.race([call, world.time.sleep(world.upTo(300)).then(() => world.kill(host))])
+      : call;
+  });
+  await world.until(Promise.all(calls));
+  if (world.time.trueMs() - askedAtMs > limitMs) world.wrong.add("locking paused for too long");
 }
 
-/**
- * During a rollout, new clients list more spares than members. The holder doesn't list them yet, so they lack
- * its lock.
- */
-async function restartBesideSpares(world: World, { listedForMs = RECOVERY_MS } = {}) {
-  const size = world.pick([1, 1, 2]);
-  const listed = await deployWithSpares(world, { size, spares: size + 1, listedForMs });
-  const members = listed.slice(0, size);
-
-  const holder = await world.hold(members);
-  for (const link of holder.links) link.kill();
-  for (const member of members) member.restart();
-  return { listed, spares: listed.slice(size) };
-}
-
-async function initUnderHealthyHolder(world: World, restartGuard: RestartGuard): Promise<void> {
-  const servers = await world.deploy(world.pick([1, 3]));
-  await world.hold(servers);
-  for (const server of servers) server.restart();
-
-  await world.init(servers, { restartGuard });
-  await world.contend(servers, RECOVERY_MS);
-}
-
-/**
- * A, B and C have become A, D and E. A restarts under a lock that is on A and D, and a process still lists A,
- * B and C.
- */
-async function restartAmongRetired(world: World): Promise<{ forgotten: Host; members: Three }> {
-  const [a, b, c] = (await world.deploy(3)) as Three;
-  const [d, e] = [world.newServer(), world.newServer()];
-  const forgotten = world.newHost([a, b, c]);
-  await world.nudge(forgotten, 1_000);
-  forgotten.links[0]?.kill();
-
-  for (const members of [
-    [a, b, d],
-    [a, d, e],
-  ]) {
-    await world.until(world.newHost(members).locker.admin.changeServers({ othersAreStopped: true }));
-  }
-  // The forgotten process gives B the first membership back, which C still stores.
-  b.restart();
-  await world.nudge(forgotten, 1_000);
+/** Each host stamps what it can, and asks for the lock once any quarantine is over. */
+async function competeApart(world: World, ...hosts: readonly Host[]): Promise<void> {
+  for (const host of hosts) await world.nudge(host, 1);
   await world.time.advance(RECOVERY_MS);
-
-  await world.silence(await world.hold([a, d, e], { without: e }));
-  a.restart();
-  forgotten.links[0]?.revive();
-  return { forgotten, members: [a, d, e] };
-}
-
-/**
- * One member restarts while the deployment is idle. A client that lists only that server takes the lock
- * there.
- */
-async function loseToStaleClient(
-  world: World,
-): Promise<{ members: readonly VolatileServer[]; taken: VolatileServer }> {
-  const members = await world.deploy(3);
-  const taken = world.pick(members);
-  taken.restart();
-  await world.silence(await world.hold([taken]));
-  return { members, taken };
+  for (const host of hosts) await world.until(world.tryToHold(host));
 }
 
 interface Host {
@@ -357,10 +435,14 @@ interface Holder extends Host {
   readonly lease: Lease;
 }
 
-interface HoldOptions {
-  readonly host?: Host;
-  readonly without?: VolatileServer;
-  readonly ttlMs?: number;
+interface HostOptions extends Pick<LockerOptions, "listId" | "maxValidityMs"> {
+  /** The servers that the host can't reach. */
+  readonly without?: readonly Server[];
+  readonly hasOtherNames?: boolean;
+}
+
+interface ChangeOptions extends HostOptions {
+  readonly remove?: readonly Server[];
 }
 
 class World {
@@ -374,35 +456,53 @@ class World {
   }
 
   /** Servers that have been in use for a while. */
-  async deploy(count: number): Promise<readonly VolatileServer[]> {
-    const servers = Array.from({ length: count }, () => this.newServer());
-    await this.init(servers);
+  async deploy(kinds: string, options?: HostOptions): Promise<readonly Server[]> {
+    const servers = this.newServers(kinds);
+    await this.init(servers, options);
     await this.time.advance(RECOVERY_MS);
     return servers;
   }
 
-  /** By default, a new host takes the lock for as long as a lease can last. */
-  async hold(
-    servers: readonly VolatileServer[],
-    { host = this.newHost(servers), without, ttlMs = TTL_MS }: HoldOptions = {},
-  ): Promise<Holder> {
-    if (without !== undefined) host.links[servers.indexOf(without)]?.kill();
-
+  /** By default, the host takes the lock for as long as a lease can last. */
+  async hold(who: Host | readonly Server[], ttlMs = TTL_MS): Promise<Holder> {
+    const host = "locker" in who ? who : this.newHost(who);
     const lease = await this.until(host.locker.acquire(KEY, { ttlMs }));
     this.#judge(lease);
     await this.time.advance(100);
     return { ...host, lease };
   }
 
-  /** For the rest of its lease, the holder sends no heartbeat and no extension. */
+  /** Resolves to the code of the error, if there is one. Failing to get a lock is always safe. */
+  async tryToHold({ locker }: Host, key = KEY): Promise<string | undefined> {
+    try {
+      const lease = await locker.acquire(key, { ttlMs: TTL_MS, waitMs: PROMPT_MS });
+      if (key === KEY) this.#judge(lease);
+      return undefined;
+    } catch (error) {
+      if (error instanceof QuorumLockError) return error.code;
+      throw error;
+    }
+  }
+
+  async refuse(host: Host, code = "DEPLOYMENT_MISMATCH"): Promise<void> {
+    const outcome = (await this.until(this.tryToHold(host))) ?? "a lock";
+    if (outcome !== code) this.wrong.add(`a client got ${outcome} instead of ${code}`);
+  }
+
+  /** For the rest of its lease, the holder sends nothing. */
   async silence({ system, links }: Host): Promise<void> {
     if (this.pick(["frozen", "partitioned"]) === "frozen") system.stall(TTL_MS);
     else for (const link of links) link.kill();
     await this.time.advance(50 + this.upTo(1_000));
   }
 
+  kill({ system, links }: Host): void {
+    system.crash();
+    for (const link of links) link.kill();
+  }
+
   /** A host asks for the lock with the default wait. It must get it within `limitMs`, and keep it. */
-  async contend(who: Host | readonly VolatileServer[], limitMs: number): Promise<void> {
+  async contend(who: Host | readonly Server[], limitMs: number): Promise<void> {
     const { locker } = "locker" in who ? who : this.newHost(who);
     const askedAtMs = this.time.trueMs();
     const lease = await this.until(locker.acquire(KEY).catch(() => locker.acquire(KEY)));
@@ -413,7 +513,7 @@ class World {
     if (lease.signal.aborted) this.wrong.add("a good lease was lost");
   }
 
-  /** The host keeps trying another key, which makes it repair servers. */
+  /** The host keeps trying another key, which makes it read and stamp its servers. */
   async nudge({ locker }: Host, forMs: number): Promise<void> {
     const untilMs = this.time.trueMs() + forMs;
     while (this.time.trueMs() < untilMs) {
@@ -424,35 +524,75 @@ class World {
   }
 
   async init(
-    servers: readonly VolatileServer[],
-    { force, restartGuard }: { readonly force?: boolean; readonly restartGuard?: RestartGuard } = {},
+    servers: readonly Server[],
+    { force, ...options }: HostOptions & { readonly force?: boolean } = {},
   ): Promise<void> {
-    const { locker } = this.newHost(servers, restartGuard);
+    const { locker } = this.newHost(servers, options);
     await this.until(locker.admin.bootstrap({ force }).then(() => locker.close()));
   }
 
-  newServer(name = `s${++this.#servers}`): VolatileServer {
-    return new VolatileServer(name, this.time);
+  async change(next: readonly Server[], options: ChangeOptions): Promise<void> {
+    await this.until(this.#startChange(next, options).done);
   }
 
-  newHost(servers: readonly VolatileServer[], restartGuard?: RestartGuard): Host {
-    const system = this.time.process();
-    const { sleep, random } = this.time;
-    const links = servers.map(({ backend }) => faulty(backend, { sleep, random, receive: system.awake }));
-    for (const link of links) link.setDelay({ toMs: [0.5, 1], backMs: [0.5, 1] });
+  /** Kills the command as soon as it has written a stamp for which `isLast` is true. */
+  async interruptChange(
+    next: readonly Server[],
+    options: ChangeOptions,
+    isLast: (stamp: Stamp) => boolean,
+  ): Promise<void> {
+    const { operator, done } = this.#startChange(next, options);
+    const servers = [...next, ...(options.remove ?? [])];
+    const killed = new Promise<void>((resolve) => {
+      for (const server of servers) server.onStamp = (stamp) => isLast(stamp) && resolve(this.kill(operator));
+    });
+    await this.until(Promise.race([done, killed]));
+    for (const server of servers) server.onStamp = () => undefined;
+  }
 
-    const locker = createLocker({ backends: links, system, restartGuard });
+  #startChange(next: readonly Server[], { remove = [], ...options }: ChangeOptions) {
+    const host = this.newHost(next, options);
+    const links = remove.map((server) => this.#link(server, host.system, options));
+    const done = host.locker.admin.changeServers({ remove: links });
+    return { operator: { ...host, links: [...host.links, ...links] }, done };
+  }
+
+  newServers(kinds: string): readonly Server[] {
+    return Array.from(
+      kinds,
+      (kind) => new Server(`s${++this.#servers}`, this.time, { durable: kind === "D" }),
+    );
+  }
+
+  newHost(servers: readonly Server[], options: HostOptions = {}): Host {
+    const { listId, maxValidityMs, hasOtherNames = false } = options;
+    const system = this.time.process();
+    const links = servers.map((server) => this.#link(server, system, options));
+    const backends = hasOtherNames
+      ? links.map((link, i) => ({ ...link, name: `tunnel-${i}`, client: {} }))
+      : links;
+
+    const locker = createLocker({ backends, system, listId, maxValidityMs });
     locker.on("warning", ({ code, message }) => {
-      if (code === "INTERNAL_ERROR" || code === "SECOND_HOLDER") this.wrong.add(message);
+      if (code === "INTERNAL_ERROR") this.wrong.add(message);
     });
     return { locker, system, links };
   }
 
-  /** A host that has heard from all of its servers. */
-  async joinedHost(servers: readonly VolatileServer[]): Promise<Host> {
-    const host = this.newHost(servers);
-    await this.nudge(host, 1);
-    return host;
+  #link(server: Server, system: VirtualProcess, { without = [] }: HostOptions): FaultyBackend {
+    const { sleep, random } = this.time;
+    const link = faulty(server.backend, { sleep, random, receive: system.awake });
+    link.setDelay({ toMs: [0.5, 1], backMs: [0.5, 1] });
+    if (without.includes(server)) link.kill();
+    return { ...link, open: (deployment) => ({ ...link.open(deployment), save: () => server.save() }) };
+  }
+
+  /** False if the call fails with one of our errors. */
+  succeeds(call: Promise<unknown>): Promise<boolean> {
+    return call.then(
+      () => true,
+      (error: unknown) => (error instanceof QuorumLockError ? false : Promise.reject(error as Error)),
+    );
   }
 
   upTo(limit: number): number {

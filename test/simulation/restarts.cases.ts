@@ -1,5 +1,5 @@
 /**
- * Judges the worlds of `restart-world.ts`. `planted/nightly/restart-rules.test.ts` plants bugs, and expects
+ * Judges the worlds of `restart-world.ts`. `planted/nightly/stamp-rules.test.ts` plants bugs, and expects
  * them to be found here.
  */
 import { expect, test } from "vitest";
@@ -8,7 +8,8 @@ import { INCIDENTS, runRestartWorld, type Incident } from "./restart-world.js";
 export function itJudgesRestartWorlds(worlds: number): void {
   test.for(Object.keys(INCIDENTS) as Incident[])("%s", async (incident) => {
     for (let seed = 1; seed <= worlds; seed++) {
-      expect(await runRestartWorld(incident, seed), `seed ${seed}`).toEqual([]);
+      const wrong = await runRestartWorld(incident, seed);
+      expect(wrong, `seed ${seed}: ${wrong.join("; ")}`).toEqual([]);
     }
   });
 }

@@ -45,7 +45,7 @@ export function describeWorlds({ firstSeed, inside, outside }: Worlds): void {
         expect(worlds).toBe(inside);
         // A world in which nothing happens would pass too.
         expect(events / worlds).toBeGreaterThan(150);
-        expect(faults / worlds).toBeGreaterThan(name === "wiped" || name === "late" ? 2 : 5);
+        expect(faults / worlds).toBeGreaterThan(name === "late" ? 2 : 5);
         // The first moments of a deployment are over before many leases are won.
         const isAboutTheStart = "fromTheStart" in PROFILES[name];
         // Backends that keep losing their data are in quarantine most of the time.

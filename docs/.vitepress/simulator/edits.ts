@@ -21,27 +21,4 @@ const ALLOWS_MINORITY: Edit = {
   put: "quorum >= 1",
 };
 
-/** Otherwise the membership invariant would throw before the reader sees a minority grant the lock twice. */
-const ALLOWS_MINORITY_MEMBERSHIP: Edit = {
-  file: "src/core/protocol/membership",
-  find: "2 * quorum <= ids.length",
-  put: "quorum < 1",
-};
-
-/**
- * A grant also needs a majority of the client's list. Only a client that has asked for a minority is excused
- * from that.
- */
-const ALLOWS_MINORITY_OF_LIST: Edit = {
-  file: "src/core/locker/membership/view",
-  find: "majority(addressIds.length)",
-  put: "Math.min(quorum, majority(addressIds.length))",
-};
-
-export const SIMULATOR_EDITS: readonly Edit[] = [
-  countsFromReply(),
-  ALLOWS_MINORITY,
-  ALLOWS_MINORITY_MEMBERSHIP,
-  ALLOWS_MINORITY_OF_LIST,
-  NO_INVARIANTS,
-];
+export const SIMULATOR_EDITS: readonly Edit[] = [countsFromReply(), ALLOWS_MINORITY, NO_INVARIANTS];

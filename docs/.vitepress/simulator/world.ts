@@ -2,8 +2,10 @@
  * A running world: servers, clients and the account, built on the kernel, network and servers of
  * `npm run sim`.
  */
+import { memory } from "../../../src/backends/memory.js";
 import type { Deployment, KeyRecord, PeekReply } from "../../../src/core/store/backend.js";
 import { DEFAULTS } from "../../../src/core/options/limits.js";
+import { resolveList } from "../../../src/core/options/list.js";
 import { majority } from "../../../src/core/protocol/quorum.js";
 import { quarantineMs } from "../../../src/core/protocol/validity.js";
 import { checkExclusion } from "../../../test/simulation/checkers/exclusion.js";
@@ -83,9 +85,10 @@ export async function createWorld(scenario: Scenario): Promise<World> {
     quorum: without.includes("majority") ? 1 : majority(servers.length),
     restartGuard: without.includes("quarantine") ? ("off" as const) : DEFAULTS.restartGuard,
   };
+  const backends = servers.map(({ name, capabilities }) => ({ ...memory({ name }), capabilities }));
   const deployment: Deployment = {
-    ...settings,
-    backends: servers.length,
+    list: resolveList(backends, { ...settings, listId: undefined }),
+    restartGuard: settings.restartGuard,
     maxValidityMs: TTL_MS,
     clockSkewMs: CLOCK_SKEW_MS,
     quarantineMs: quarantineMs({
@@ -140,8 +143,8 @@ export async function createWorld(scenario: Scenario): Promise<World> {
     },
     async inspect(server: Server): Promise<ServerView> {
       const session = server.inspector(deployment);
-      const [key, memory] = await Promise.all([session.inspect(KEY), session.peek()]);
-      return { isUp: server.isUp(), key, memory };
+      const [key, status] = await Promise.all([session.inspect(KEY), session.peek()]);
+      return { isUp: server.isUp(), key, memory: status };
     },
   };
 
@@ -184,7 +187,7 @@ export async function createWorld(scenario: Scenario): Promise<World> {
       else if (what === "start") server.heal();
       else if (what === "wipe") {
         server.restart("lost", 1);
-        if (without.includes("quarantine")) foundOn(server, servers, deployment);
+        if (without.includes("quarantine")) void foundOn(server, deployment);
       }
     }
   }

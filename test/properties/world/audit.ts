@@ -31,7 +31,7 @@ export class Audit {
   }
 
   /**
-   * Every majority of the list must include a server that would refuse the lease's key until the lease ends.
+   * Every quorum must include a server that would refuse the lease's key until the lease ends.
    * Resolves to true if the lease is valid, and that is so.
    */
   async check(hold: Hold): Promise<boolean> {
@@ -77,7 +77,7 @@ export class Audit {
   }
 
   /** Soon after `atMs`, no running host may have locks on the servers that it doesn't want. */
-  lookForLeftovers(atMs: number): void {
+  lookForUnwantedLocks(atMs: number): void {
     const { kernel, history, servers } = this.#world;
     kernel.plan(atMs + SOON_MS, async () => {
       if (!isCalm(history, atMs + ROUNDING_MS, kernel.nowMs)) return;
@@ -87,7 +87,7 @@ export class Audit {
           const { lock } = await session.inspect(key);
           if (lock === undefined || !this.#isUnwanted(lock.owner, atMs)) continue;
           if (this.#mayHaveArrivedAfterDetach(lock.owner, index)) continue;
-          history.leftovers.push(
+          history.unwantedLocks.push(
             `${name} still has ${lock.owner}'s lock on ${key} at ${timeText(kernel.nowMs)}`,
           );
         }
@@ -138,11 +138,11 @@ export class Audit {
     return calls.every(({ endedAtMs = Infinity }) => endedAtMs <= sinceMs);
   }
 
-  /** In true time. A server that has lost its metadata record starts a quarantine when it is next used. */
+  /** In true time. A blank server starts a quarantine when it is stamped. */
   async #refusesForMs(index: number, { key, ownerHash: holder }: Hold): Promise<number> {
     const session = this.#session(index);
     const [status, { lock }] = await Promise.all([session.peek(), session.inspect(key)]);
-    if (status.kind === "unused") return Infinity;
+    if (status.kind === "blank") return Infinity;
 
     const lockedMs = lock !== undefined && ownerHash(lock.owner) === holder ? lock.remainingMs : 0;
     const ownMs = Math.max(lockedMs, status.kind === "quarantined" ? status.remainingMs : 0);

@@ -1,5 +1,6 @@
 /** Makes the faults of a scenario happen. */
 import type { Loss } from "../../simulation/network.js";
+import type { Server } from "../../simulation/server.js";
 import type { StruckFault } from "../history.js";
 import { HOST_FAULTS, type Fault, type Moment, type Step } from "../scenario.js";
 import type { Host, Request, World } from "./world.js";
@@ -125,10 +126,8 @@ export class Faults {
       case "crash":
         return servers.forEach((server) => server.restart("kept", forMs));
       case "data loss":
-        // Durable servers that are all empty start at once, so one server must remember or show its restart
-        // (assumption A5).
         return servers.forEach((server) =>
-          server.restart(server.index === 0 && server.capabilities.durable ? "kept" : "lost", forMs),
+          server.restart(keepsStamp(world, server) ? "kept" : "lost", forMs),
         );
       case "freeze":
         return servers.forEach((server) => server.freeze(forMs));
@@ -161,6 +160,15 @@ export class Faults {
     this.#world.history.faults.push(fault);
     this.#onEnd(fault.untilMs);
   }
+}
+
+/**
+ * A list with a durable server looks new once all of its stamps are lost (assumption A5), and so does a wrong
+ * list once those of its servers are. Every wrong list has the first server.
+ */
+function keepsStamp({ servers, history }: World, server: Server): boolean {
+  if (history.scenario.steps.some(({ wrongList }) => wrongList !== undefined)) return server.index === 0;
+  return server === servers.find(({ capabilities }) => capabilities.durable);
 }
 
 /** Closes the locker, and ends the process. */

@@ -17,7 +17,7 @@ import {
 } from "../history.js";
 
 export function checkTokens(history: History): readonly Violation[] {
-  const { noDataLoss, wallClocksAgree, expiryByClock, somethingRemembers } = history.assumptions;
+  const { noDataLoss, wallClocksAgree, expiryByClock } = history.assumptions;
   const violations: Violation[] = [];
   const byTime = [...history.leases].sort((a, b) => a.wonAtMs - b.wonAtMs || a.id - b.id);
   byTime.forEach((lease, i) => {
@@ -34,8 +34,6 @@ export function checkTokens(history: History): readonly Violation[] {
         );
       } else if (
         expiryByClock &&
-        // If there can be two holders at once, the first winner may report its win later.
-        somethingRemembers &&
         (noDataLoss || wallClocksAgree) &&
         isHeldAt(history, lease, lease.wonAtMs)
       ) {

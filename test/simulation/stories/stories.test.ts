@@ -13,7 +13,6 @@ import type { LockerEvents, QuorumLockError } from "../../../src/index.js";
 import type { LockerEventName } from "../../../src/core/locker/report/events.js";
 import type { VoteReport } from "../../../src/core/errors/errors.js";
 import { labelOf } from "../../../src/core/protocol/owner.js";
-import { parseMembership } from "../../../src/core/protocol/membership.js";
 import { createVirtualTime, faulty } from "../../../src/testing/index.js";
 import { ANY_DEPLOYMENT, drain } from "../../unit/core/locker/stage.js";
 import { tryWithDetails } from "../../tools/try-with-details.js";
@@ -29,6 +28,7 @@ const VOTES: Readonly<Record<VoteReport["vote"], string>> = {
   held: "no",
   denied: "no",
   quarantined: "may not vote",
+  blank: "has no stamp",
   fault: "no answer",
   "no-answer": "no answer yet",
   "not-awaited": "not awaited",
@@ -78,8 +78,6 @@ function createWorld(fanOut: "all" | undefined): (commands: readonly string[]) =
     const locker = createLocker({ backends, system: process, label: name, fanOut });
     for (const [event, textOf] of Object.entries(NEWS)) {
       locker.on(event as "acquired", (news) => {
-        // The command that changes the servers has a lock of its own.
-        if (news.key.startsWith("quorum-lock:")) return;
         if ("votes" in news) say(news.votes.map((each) => `${each.backend}: ${VOTES[each.vote]}`).join(", "));
         say(`${name} ${(textOf as (event: typeof news) => string)(news)}`);
       });
@@ -120,16 +118,15 @@ function createWorld(fanOut: "all" | undefined): (commands: readonly string[]) =
     crashes: async ({ process }) => process.crash(),
   };
 
-  /** Prints what each server stores: the holder of a key, its counter, or the membership. */
+  /** Prints what each server stores: the holder of a key, its counter, or the list in its stamp. */
   async function show(what: string, key = what): Promise<void> {
     const states = servers.map(async ({ name, store }) => {
       const session = openSession(store, { ...ANY_DEPLOYMENT, maxValidityMs: 30_000 });
       const { lock, counter } = await session.inspect(key);
       if (what === "tokens") return `${name}: token ${counter}`;
       if (what !== "servers") return `${name}: ${lock === undefined ? "free" : labelOf(lock.owner)}`;
-      const status = await session.peek();
-      const membership = "identity" in status ? parseMembership(status.identity.membership ?? "") : undefined;
-      return `${name}: ${membership ? `${membership.quorum} of ${membership.ids.length}` : "new"}`;
+      const { stamp } = await session.readStamp({ readOnly: true });
+      return `${name}: ${stamp === undefined ? "blank" : stamp.servers.join("+")}`;
     });
     said.push(`  ${(await Promise.all(states)).join(", ")}`);
   }

@@ -1,32 +1,37 @@
 /**
- * A server like Redis, for `restart-world.ts`: it reports its uptime and its evictions, and may restart from
- * a snapshot.
+ * A server like Redis, for `restart-world.ts`: it reports for how long it has lost nothing, and may restart
+ * from a snapshot. A durable one is never restarted.
  */
 import { memory, type MemoryBackend } from "../../src/backends/memory.js";
 import { BackendError } from "../../src/core/errors/errors.js";
 import type { LockRecord } from "../../src/core/protocol/lock-record.js";
 import { parseMetadata } from "../../src/core/protocol/metadata.js";
+import type { Stamp } from "../../src/core/protocol/stamp.js";
 import type { Backend } from "../../src/core/store/backend.js";
 import type { Records, Store } from "../../src/core/store/store.js";
 import type { VirtualTime } from "../../src/testing/index.js";
 import { ANY_DEPLOYMENT } from "../unit/core/locker/stage.js";
 
-export interface Snapshot {
+interface Snapshot {
   readonly records: ReadonlyMap<string, LockRecord>;
   readonly metadata: string | undefined;
 }
 
-export class VolatileServer {
+export class RestartingServer {
   readonly backend: Backend;
+  /** Writes of a stamp fail. */
+  losesStamps = false;
+  onStamp: (stamp: Stamp) => void = () => undefined;
   readonly #memory: MemoryBackend;
   /** Bypasses the network. */
   readonly #direct: Store<unknown>;
   readonly #time: VirtualTime;
-  #startedAtMs: number;
+  /** Undefined after a flush. */
+  #startedAtMs: number | undefined;
   #evictions = 0;
-  #failsBootstrap = false;
+  #snapshot: Snapshot | undefined;
 
-  constructor(name: string, time: VirtualTime) {
+  constructor(name: string, time: VirtualTime, { durable }: { readonly durable: boolean }) {
     this.#time = time;
     this.#startedAtMs = time.trueMs();
     let incarnations = 0;
@@ -37,7 +42,7 @@ export class VolatileServer {
     });
     this.#direct = this.#memory.open(ANY_DEPLOYMENT);
 
-    const capabilities = { ...this.#memory.capabilities, inProcess: false, acquireRoundTrips: 1 };
+    const capabilities = { ...this.#memory.capabilities, durable, inProcess: false, acquireRoundTrips: 1 };
     this.backend = {
       ...this.#memory,
       capabilities,
@@ -45,19 +50,27 @@ export class VolatileServer {
     };
   }
 
-  /** Loses all data. Unless that is noticeable, the uptime goes on, as it does after a flush. */
-  restart({ isNoticeable = true } = {}): void {
+  /** Loses all data. */
+  restart(): void {
     this.#memory.restart("lost");
     this.#evictions = 0;
-    if (isNoticeable) this.#startedAtMs = this.#time.trueMs();
+    this.#startedAtMs = this.#time.trueMs();
   }
 
-  async snapshot(): Promise<Snapshot> {
+  flush(): void {
+    this.restart();
+    this.#startedAtMs = undefined;
+  }
+
+  /** Replaces the snapshot. */
+  async save(): Promise<true> {
     const { metadata } = await this.#direct.read([], { mayLockForMs: undefined });
-    return { records: new Map(this.#records), metadata: metadata?.value };
+    this.#snapshot = { records: new Map(this.#records), metadata: metadata?.value };
+    return true;
   }
 
-  async restartFrom({ records, metadata }: Snapshot): Promise<void> {
+  async restartFromSnapshot(): Promise<void> {
+    const { records = [], metadata } = this.#snapshot ?? {};
     this.restart();
     for (const [key, record] of records) this.#records.set(key, record);
     if (metadata !== undefined) await this.#direct.swapMetadata(metadata, undefined, "");
@@ -69,11 +82,6 @@ export class VolatileServer {
     if (key !== undefined) this.#records.delete(key);
   }
 
-  /** The next write that would give it a membership is lost. */
-  failBootstrapOnce(): void {
-    this.#failsBootstrap = true;
-  }
-
   get #records(): Map<string, LockRecord> {
     return this.#memory.client as Map<string, LockRecord>;
   }
@@ -82,7 +90,10 @@ export class VolatileServer {
   #reporting(store: Store<unknown>): Store<unknown> {
     const completed = (read: Records<unknown>): Records<unknown> => ({
       ...read,
-      uptimeMs: this.#time.trueMs() - this.#startedAtMs,
+      intactMs:
+        this.#startedAtMs === undefined || this.#evictions > 0
+          ? undefined
+          : this.#time.trueMs() - this.#startedAtMs,
       losses: this.#evictions,
       hasEvicted: this.#evictions > 0,
     });
@@ -92,13 +103,16 @@ export class VolatileServer {
       wakeUps: undefined,
       read: (...args) => store.read(...args).then(completed),
       swapMetadata: async (text, ...rest) => {
-        if (!this.#failsBootstrap || parseMetadata(text)?.membership === undefined)
-          return store.swapMetadata(text, ...rest);
-        this.#failsBootstrap = false;
-        throw new BackendError("BACKEND_REFUSED", {
-          backend: this.backend.name,
-          detail: "the write was lost",
-        });
+        const stamp = parseMetadata(text)?.stamp;
+        if (stamp !== undefined && this.losesStamps)
+          throw new BackendError("BACKEND_REFUSED", {
+            backend: this.backend.name,
+            detail: "the write was lost",
+          });
+
+        const outcome = await store.swapMetadata(text, ...rest);
+        if (stamp !== undefined && outcome === "written") this.onStamp(stamp);
+        return outcome;
       },
     };
   }

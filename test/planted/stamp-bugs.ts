@@ -1,0 +1,222 @@
+/**
+ * One bug for each rule about stamps. Each names the incident of `restart-world.ts` that finds it, and what
+ * goes wrong there.
+ */
+import type { Incident } from "../simulation/restart-world.js";
+import type { Edit } from "./edit.js";
+
+interface StampBug {
+  /** The rule that the bug removes. */
+  readonly without: string;
+  readonly edits: readonly Edit[];
+  readonly incident: Incident;
+  /** Part of the failure's message. */
+  readonly harm: string;
+}
+
+const STAMP = "src/core/protocol/stamp";
+const METADATA = "src/core/protocol/metadata";
+const LIST_CHANGE = "src/core/protocol/list-change";
+const LIST = "src/core/options/list";
+const SERVERS = "src/core/locker/servers/servers";
+const SURVEY = "src/core/locker/servers/survey";
+const EXTEND = "src/core/locker/vote/extend";
+const CHANGE_SERVERS = "src/core/admin/change-servers";
+
+const TWO_HOLDERS = "the lock has two holders";
+const TOO_SLOW = "locking paused for too long";
+const REFUSED = "DeploymentMismatchError";
+
+const edit = (file: string, find: string, put: string): Edit => ({ file, find, put });
+
+export const STAMP_BUGS: readonly StampBug[] = [
+  {
+    without: "a server only votes for clients with its stamp",
+    edits: [edit(METADATA, "stamp.isRetired || !isSameList(stamp, list) ||", "")],
+    incident: "clients have a subset, a superset, other servers or another maxValidityMs",
+    harm: TWO_HOLDERS,
+  },
+  {
+    without: "a new stamp starts a quarantine",
+    edits: [edit(STAMP, "naming !== undefined", "true")],
+    incident: "a majority loses its data under a frozen or partitioned holder",
+    harm: TWO_HOLDERS,
+  },
+  {
+    without: "init skips no quarantine on a list that is in use",
+    edits: [edit(STAMP, "naming !== undefined", "naming !== undefined || isInit")],
+    incident: "a hook runs init after a majority has restarted",
+    harm: TWO_HOLDERS,
+  },
+  {
+    without: "a client that sees another stamp stops locking",
+    edits: [edit(SERVERS, "if (otherStamp !== undefined) return", "if (false) return")],
+    incident: "a wrong list takes a restarted server, until an operator repairs it",
+    harm: "instead of DEPLOYMENT_MISMATCH",
+  },
+  {
+    without: "a client that sees another stamp stops extending",
+    edits: [
+      edit(EXTEND, "if (core.servers.isRefused)", "if (false)"),
+      edit(EXTEND, "if (servers.isRefused)", "if (false)"),
+    ],
+    incident: "a wrong list takes a restarted server, until an operator repairs it",
+    harm: "a stopped client has extended its lease",
+  },
+  {
+    without: "a client that sees another stamp stops stamping",
+    edits: [
+      edit(STAMP, 'seen.some(({ kind }) => kind === "other")', "false"),
+      edit(SURVEY, "if (client.problem() !== undefined) return;", ""),
+      edit(SURVEY, "|| isOtherStamp(answer)) finish()", ") finish()"),
+      edit(SERVERS, "this.remembered = undefined;", ""),
+    ],
+    incident: "a server restarts under a client that a change has left behind",
+    harm: REFUSED,
+  },
+  {
+    without: "a stamp is only written to the incarnation that was read",
+    edits: [edit(METADATA, "current.incarnation !== incarnation", "false")],
+    incident: "a first stamp is delayed until its server has lost a lock",
+    harm: TWO_HOLDERS,
+  },
+  {
+    without: "a client remembers its stamp",
+    edits: [edit(STAMP, ".concat(remembered ?? [])", "")],
+    incident: "two servers restart under a running client, while the third stays down",
+    harm: "NoQuorumError",
+  },
+  {
+    without: "the first stamp needs all servers to be blank",
+    edits: [edit(STAMP, "blank.length < seen.length", "blank.length < list.quorum")],
+    incident: "a wrong list starts while the one server that would refuse it is silent",
+    harm: TWO_HOLDERS,
+  },
+  {
+    without: "the first stamp needs two reads",
+    edits: [edit(STAMP, "!blank.every(isUnchanged)", "false")],
+    incident: "a slow first client reads one server before a lock is lost, and the others afterwards",
+    harm: TWO_HOLDERS,
+  },
+  {
+    without: "the durable servers are stamped first",
+    edits: [edit(STAMP, "(durable.length > 0 ? durable : blank)", "blank")],
+    incident: "the durable server misses its stamp, and the others restart",
+    harm: TWO_HOLDERS,
+  },
+  {
+    without: "founders skip the quarantine",
+    edits: [edit(STAMP, "stampOf(list, founders)", "stampOf(list)")],
+    incident: "the first client dies after it has stamped the durable server",
+    harm: TOO_SLOW,
+  },
+  {
+    without: "only founders skip the quarantine",
+    edits: [edit(STAMP, "founders.includes(incarnation)", "founders.length > 0")],
+    incident: "a majority loses its data under a frozen or partitioned holder",
+    harm: TWO_HOLDERS,
+  },
+  {
+    without: "servers that have all just restarted are no founders",
+    edits: [edit(STAMP, "isInit || areNew(blank)", "true")],
+    incident: "all servers restart under a frozen or partitioned holder",
+    harm: TWO_HOLDERS,
+  },
+  {
+    without: "a change retires the servers first",
+    edits: [
+      edit(
+        CHANGE_SERVERS,
+        "writeStamp(core, endpoint, identity?.incarnation as string, retired(stamp, oldValidityMs))",
+        "identity?.incarnation",
+      ),
+    ],
+    incident: "a change reaches only one server before it fails",
+    harm: TWO_HOLDERS,
+  },
+  {
+    without: "a change retires so many servers that the rest is no quorum",
+    edits: [edit(LIST_CHANGE, "old.servers.length - reached.length < old.quorum", "reached.length > 0")],
+    incident: "a change leaves out a quorum of the old list",
+    harm: TWO_HOLDERS,
+  },
+  {
+    without: "a change reaches every new server",
+    edits: [edit(LIST_CHANGE, "!isRemoved && !hasReplied", "false")],
+    incident: "a change misses a server that both lists have",
+    harm: REFUSED,
+  },
+  {
+    without: "a change outwaits the old leases",
+    edits: [edit(CHANGE_SERVERS, "quarantineFor(core, oldValidityMs) - newQuarantineMs", "0")],
+    incident: "a change shortens maxValidityMs under a frozen or partitioned holder",
+    harm: TWO_HOLDERS,
+  },
+  {
+    without: "a change saves the retired stamps",
+    edits: [edit(CHANGE_SERVERS, "await saveAll(core, reached, options); const", "const")],
+    incident:
+      "the old servers restart from their snapshots, after a change was killed at its first new stamp",
+    harm: TWO_HOLDERS,
+  },
+  {
+    without: "a change saves the new stamps",
+    edits: [edit(CHANGE_SERVERS, "await saveAll(core, reached, options); return", "return")],
+    incident: "all servers restart from their snapshots after a change",
+    harm: REFUSED,
+  },
+  {
+    without: "a change that reads no old stamp needs every removed server",
+    edits: [edit(LIST_CHANGE, "if (isOldListUnknown(servers, lists))", "if (false)")],
+    incident: "a change reaches none of the old servers",
+    harm: TWO_HOLDERS,
+  },
+  {
+    without: "a server that is listed twice is detected",
+    edits: [edit(SERVERS, "other.index < each.index", "false")],
+    incident: "a server is listed twice under a pinned id",
+    harm: TWO_HOLDERS,
+  },
+  {
+    without: "the stamp of a lone server leaves out its address",
+    edits: [edit(LIST, "backends.length === 1", "false")],
+    incident: "a host reaches the only server through a tunnel",
+    harm: REFUSED,
+  },
+  {
+    without: "servers that have been intact for a quarantine are founders",
+    edits: [edit(STAMP, "all.every(({ isIntact }) => isIntact)", "false")],
+    incident: "replicas start at once on volatile servers that have been running",
+    harm: TOO_SLOW,
+  },
+  {
+    without: "founders must be intact for a whole quarantine",
+    edits: [edit(SURVEY, "intactMs >= deployment.quarantineMs", "intactMs >= deployment.quarantineMs / 20")],
+    incident: "all servers restart under a frozen or partitioned holder",
+    harm: TWO_HOLDERS,
+  },
+  {
+    without: "founders must all be intact",
+    edits: [edit(STAMP, "all.every(({ isIntact })", "all.some(({ isIntact })")],
+    incident: "the stamped servers restart, while the third has been blank all along",
+    harm: TWO_HOLDERS,
+  },
+  {
+    without: "a server that can't tell isn't intact",
+    edits: [edit(SURVEY, "intactMs = 0", "intactMs = Infinity")],
+    incident: "all servers are flushed under a frozen or partitioned holder",
+    harm: TWO_HOLDERS,
+  },
+  {
+    without: "listId replaces the hash of the addresses",
+    edits: [edit(LIST, "listId ?? (", "(")],
+    incident: "a host with other names for the servers pins the id",
+    harm: REFUSED,
+  },
+  {
+    without: "a change demands a new listId",
+    edits: [edit(LIST_CHANGE, "if (sameId !== undefined)", "if (false)")],
+    incident: "a change swaps a silent server, and keeps the pinned id",
+    harm: TWO_HOLDERS,
+  },
+];

@@ -1,0 +1,3 @@
+import { itHoldsInRandomScenarios } from "./random.cases.js";
+
+itHoldsInRandomScenarios("lists", 100);

@@ -1,3 +1,0 @@
-import { itJudgesAddressWorlds } from "../addresses.cases.js";
-
-itJudgesAddressWorlds(324);
