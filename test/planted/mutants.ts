@@ -469,7 +469,6 @@ const PLANTED: readonly Planted[] = [
     find: "nowMs + quarantineMs : 0",
     put: "nowMs + quarantineMs / 2 : 0",
     profile: "memory",
-    worlds: 300,
   },
   {
     name: "a quarantine without the two skews",

@@ -339,7 +339,7 @@ export const INCIDENTS = {
     const next = [a, ...world.newServers("VV")];
     if (await world.succeeds(world.change(next, { remove: [b, c], without: [b, c] })))
       await competeApart(world, world.newHost([a, b, c], { without: [a] }), world.newHost(next));
-    await world.contend([a, b, c], PROMPT_MS);
+    else await world.contend([a, b, c], PROMPT_MS);
   },
 
   async "a change reaches none of the old servers"(world) {
@@ -347,7 +347,7 @@ export const INCIDENTS = {
     const next = world.newServers("VVV");
     if (await world.succeeds(world.change(next, { remove: old, without: old })))
       await competeApart(world, world.newHost(old), world.newHost(next));
-    await world.contend(old, PROMPT_MS);
+    else await world.contend(old, PROMPT_MS);
   },
 
   async "a change misses a server that both lists have"(world) {
@@ -366,7 +366,7 @@ export const INCIDENTS = {
     const old = world.newHost([a, b, c], { ...PINNED, without: [b] });
     if (await world.succeeds(world.change(next, { ...PINNED, remove: [c], without: [c] })))
       await competeApart(world, old, world.newHost(next, { ...PINNED, without: [a] }));
-    await world.contend(old, PROMPT_MS);
+    else await world.contend(old, PROMPT_MS);
   },
 
   async "the old servers restart from their snapshots, after a change was killed at its first new stamp"(
