@@ -24,7 +24,7 @@ export const LATE_BUGS: readonly LateBug[] = [
     history: "is released if a resent acquire has won, and its lease is already over",
   },
   {
-    without: "a later release spares a lease",
+    without: "a later release leaves a lease alone",
     edits: [
       {
         file: ATTEMPT,
@@ -35,7 +35,7 @@ export const LATE_BUGS: readonly LateBug[] = [
     history: "keeps its lock while the lease is held",
   },
   {
-    without: "a later release spares a lost lease",
+    without: "a later release leaves a lost lease alone",
     edits: [
       {
         file: ATTEMPT,
@@ -46,7 +46,7 @@ export const LATE_BUGS: readonly LateBug[] = [
     history: "keeps the long lock of a lease that was lost but not released",
   },
   {
-    without: "a late grant spares a lost lease",
+    without: "a late grant leaves a lost lease alone",
     edits: [
       {
         file: ATTEMPT,
@@ -57,7 +57,7 @@ export const LATE_BUGS: readonly LateBug[] = [
     history: "to a lease that was lost but not released keeps its lock",
   },
   {
-    without: "a late grant spares an abandoned lease",
+    without: "a late grant leaves an abandoned lease alone",
     edits: [
       {
         file: ATTEMPT,
@@ -68,7 +68,7 @@ export const LATE_BUGS: readonly LateBug[] = [
     history: "to an abandoned lease keeps its lock",
   },
   {
-    without: "a late extension spares a lost lease",
+    without: "a late extension leaves a lost lease alone",
     edits: [
       {
         file: "src/core/locker/vote/extend",
