@@ -25,6 +25,12 @@ export const CORE_BUGS: Readonly<Record<string, Edit & { readonly needs: readonl
     put: "0",
     needs: ["test/unit/core/protocol/lock-record", "ahead of the wall clock"],
   },
+  "a client infers the age of a quarantine from its own settings": {
+    file: "src/core/store/session",
+    find: "mayRestoreLocks(quarantined,",
+    put: "mayRestoreLocks({ ...quarantined, quarantineMs: this.deployment.quarantineMs },",
+    needs: ["test/unit/core/locker/servers/stamps", "restore a lock any sooner"],
+  },
   "a lock is copied late although one of its voters is durable": {
     file: "src/core/locker/endpoint/hedging",
     find: "endpoints.every((each) => has(deferral.deferred, each.index) || isQuarantinedOnRestart(each))",

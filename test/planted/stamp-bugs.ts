@@ -127,8 +127,8 @@ export const STAMP_BUGS: readonly StampBug[] = [
     edits: [
       edit(
         CHANGE_SERVERS,
-        "writeStamp(core, endpoint, identity?.incarnation as string, retired(stamp, oldValidityMs))",
-        "identity?.incarnation",
+        "writeStamp(core, each.endpoint, each.identity?.incarnation as string, retired(each, servers, next))",
+        "each.identity?.incarnation",
       ),
     ],
     incident: "a change reaches only one server before it fails",
@@ -148,20 +148,22 @@ export const STAMP_BUGS: readonly StampBug[] = [
   },
   {
     without: "a change outwaits the old leases",
-    edits: [edit(CHANGE_SERVERS, "quarantineFor(core, oldValidityMs) - newQuarantineMs", "0")],
+    edits: [
+      edit(CHANGE_SERVERS, "quarantineFor(core, longestValidityMs(servers, next)) - newQuarantineMs", "0"),
+    ],
     incident: "a change shortens maxValidityMs under a frozen or partitioned holder",
     harm: TWO_HOLDERS,
   },
   {
     without: "a change saves the retired stamps",
-    edits: [edit(CHANGE_SERVERS, "await saveAll(core, reached, options); const", "const")],
+    edits: [edit(CHANGE_SERVERS, "await saveAll(core, servers, options); const", "const")],
     incident:
       "the old servers restart from their snapshots, after a change was killed at its first new stamp",
     harm: TWO_HOLDERS,
   },
   {
     without: "a change saves the new stamps",
-    edits: [edit(CHANGE_SERVERS, "await saveAll(core, reached, options); return", "return")],
+    edits: [edit(CHANGE_SERVERS, "await saveAll(core, servers, options); return", "return")],
     incident: "all servers restart from their snapshots after a change",
     harm: REFUSED,
   },

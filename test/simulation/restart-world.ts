@@ -294,6 +294,7 @@ export const INCIDENTS = {
     const next = [...kept, ...world.newServers(world.pick(["", "V", "D", "VV"]))];
     const settings = { maxValidityMs: world.pick([TTL_MS / 3, 2 * TTL_MS]) };
     const remove = old.slice(kept.length);
+    const options = { ...settings, remove, without: world.pick([[], remove.slice(-1)]) };
     const rivals = [world.newHost(old), world.newHost(next, settings)];
 
     for (let left = 3; left > 0; left--) {
@@ -302,11 +303,11 @@ export const INCIDENTS = {
         await world.until(world.tryToHold(rival));
       }
       let stamps = Math.ceil(world.upTo(remove.length + 2 * next.length));
-      await world.interruptChange(next, { ...settings, remove }, () => --stamps === 0);
+      await world.interruptChange(next, options, () => --stamps === 0);
       await world.time.advance(world.pick([0, RECOVERY_MS, 2 * RECOVERY_MS]));
     }
 
-    await world.change(next, { ...settings, remove });
+    await world.change(next, options);
     await world.refuse(world.newHost(old));
     await world.contend(world.newHost(next, settings), 2 * RECOVERY_MS);
   },
