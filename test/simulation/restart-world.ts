@@ -307,7 +307,9 @@ export const INCIDENTS = {
       await world.time.advance(world.pick([0, RECOVERY_MS, 2 * RECOVERY_MS]));
     }
 
-    await world.change(next, options);
+    // Once every stamp of the old list has been replaced, a silent server must be left out.
+    if (!(await world.succeeds(world.change(next, options))))
+      await world.change(next, { ...settings, remove: remove.slice(0, -1) });
     await world.refuse(world.newHost(old));
     await world.contend(world.newHost(next, settings), 2 * RECOVERY_MS);
   },
@@ -547,7 +549,7 @@ class World {
     const killed = new Promise<void>((resolve) => {
       for (const server of servers) server.onStamp = (stamp) => isLast(stamp) && resolve(this.kill(operator));
     });
-    await this.until(Promise.race([done, killed]));
+    await this.until(Promise.race([this.succeeds(done), killed]));
     for (const server of servers) server.onStamp = () => undefined;
   }
 
