@@ -1,6 +1,6 @@
 /** What the stamp rules promise, as questions about one state. */
 import { expect, test } from "vitest";
-import { changeVerdict } from "../../src/core/protocol/list-change.js";
+import { changeVerdict, isDone } from "../../src/core/protocol/list-change.js";
 import {
   changedServers,
   listOf,
@@ -27,16 +27,17 @@ function needsOperator(world: World, bounds: Bounds): boolean {
 }
 
 function cannotRepeatChange(world: World, bounds: Bounds): boolean {
-  if (!world.hasChangeBegun) return false;
+  const servers = changedServers(world, bounds, []);
+  if (!world.hasChangeBegun || servers.every(isDone)) return false;
   const next = listOf(bounds.changeTo ?? "", bounds);
-  const { kind } = changeVerdict(changedServers(world, bounds, []), next, { othersAreStopped: false });
-  return kind !== "ready" && kind !== "unchanged";
+  const { kind } = changeVerdict(servers, next, { othersAreStopped: false });
+  return kind !== "ready";
 }
 
 const PROMISES = {
   "two holders": hasTwoHolders,
   "a restart needs an operator": needsOperator,
-  "a change can't be repeated": cannotRepeatChange,
+  "an unfinished change can't be repeated": cannotRepeatChange,
 };
 
 /** Registers one test for each of the bounds. A failure shows a shortest history that breaks a promise. */

@@ -156,7 +156,7 @@ export const STAMP_BUGS: readonly StampBug[] = [
   },
   {
     without: "a change saves the retired stamps",
-    edits: [edit(CHANGE_SERVERS, "await saveAll(core, servers, options); const", "const")],
+    edits: [edit(CHANGE_SERVERS, "await saveAll(core, servers, options, { areAllRetired: true });", "")],
     incident:
       "the old servers restart from their snapshots, after a change was killed at its first new stamp",
     harm: TWO_HOLDERS,
@@ -168,7 +168,7 @@ export const STAMP_BUGS: readonly StampBug[] = [
     harm: REFUSED,
   },
   {
-    without: "a change that reads no old stamp needs every removed server",
+    without: "a change needs a stamp that names the old list",
     edits: [edit(LIST_CHANGE, "if (isOldListUnknown(servers, lists))", "if (false)")],
     incident: "a change reaches none of the old servers",
     harm: TWO_HOLDERS,

@@ -21,7 +21,7 @@ export interface ChangedServer {
 /**
  * - "new-server-silent": a server of the new list hasn't replied.
  * - "same-id": the old list's clients would take the new stamp for their own.
- * - "old-list-unknown": no reply tells what the old list is, or whether it can do without a silent server.
+ * - "old-list-unknown": no stamp names a list, or none accounts for a removed server.
  * - "old-list-survives": the servers that weren't reached are a quorum of `old`.
  */
 export type ChangeVerdict =
@@ -48,9 +48,16 @@ export function changeVerdict(
     if (survivor !== undefined) return { kind: "old-list-survives", old: survivor };
   }
 
-  const isDone = ({ isRemoved, stamp, isOwn }: ChangedServer): boolean =>
-    stamp === undefined || (isRemoved ? stamp.isRetired : isOwn);
   return { kind: servers.every(isDone) && servers.some(({ isOwn }) => isOwn) ? "unchanged" : "ready" };
+}
+
+/** A blank server needs nothing: it votes for nobody, and the new list's clients will stamp their own. */
+export function isDone({
+  isRemoved,
+  stamp,
+  isOwn,
+}: Pick<ChangedServer, "isRemoved" | "stamp" | "isOwn">): boolean {
+  return stamp === undefined || (isRemoved ? stamp.isRetired : isOwn);
 }
 
 /**
@@ -58,8 +65,8 @@ export function changeVerdict(
  * from A and B. Lists of one server share no server, so their common id does no harm.
  */
 function sharesStampWith(next: List, { stamp, isRemoved }: ChangedServer): boolean {
-  if (stamp === undefined || !isSameList(stamp, next) || next.servers.length === 1) return false;
-  return (isRemoved && !stamp.isRetired) || stamp.servers.some((address, i) => address !== next.servers[i]);
+  if (stamp === undefined || stamp.id !== next.id || next.servers.length === 1) return false;
+  return (isRemoved && !stamp.isRetired) || stamp.servers.join() !== next.servers.join();
 }
 
 /** Retired stamps count too, because an interrupted change may have retired too few servers. */
@@ -67,11 +74,15 @@ export function listsOn(servers: readonly ChangedServer[]): readonly List[] {
   return servers.flatMap(({ stamp }) => (stamp === undefined || stamp.quorum === NO_LIST ? [] : [stamp]));
 }
 
-/** Otherwise a change from ABC to DEF would succeed while A, B and C go on granting locks out of our reach. */
+/**
+ * Otherwise a change from ABC to DEF would succeed while A, B and C go on granting locks out of our reach. A
+ * blank server proves no more than a silent one, since we may be looking under the wrong prefix.
+ */
 function isOldListUnknown(servers: readonly ChangedServer[], lists: readonly List[]): boolean {
-  if (lists.length === 0 && !servers.some(({ isRemoved }) => isRemoved)) return true;
   const named = servers.flatMap(({ stamp }) => stamp?.servers ?? []);
-  return servers.some(({ hasReplied, address }) => !hasReplied && !named.includes(address));
+  const isStranger = ({ isRemoved, stamp, address }: ChangedServer): boolean =>
+    isRemoved && stamp === undefined && !named.includes(address);
+  return lists.length === 0 || servers.some(isStranger);
 }
 
 /**
@@ -97,12 +108,12 @@ const NO_LIST = 0;
 /**
  * The stamp that retires a server. It keeps what a repeated command needs to know: the server's old list. A
  * blank server may be the last one to get the new stamp, so it keeps how long the old leases may last, and
- * which silent servers the change can do without.
+ * which servers are being removed.
  */
 export function retired({ stamp }: ChangedServer, servers: readonly ChangedServer[], next: List): Stamp {
   const list = stamp ?? {
     id: "none",
-    servers: servers.filter(({ hasReplied }) => !hasReplied).map(({ address }) => address),
+    servers: servers.filter(({ isRemoved }) => isRemoved).map(({ address }) => address),
     durable: 0,
     quorum: NO_LIST,
     maxValidityMs: longestValidityMs(servers, next),

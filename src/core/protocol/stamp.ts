@@ -65,7 +65,7 @@ export type Sighting =
   | { readonly kind: "own"; readonly stamp: Stamp }
   | BlankSighting;
 
-export interface BlankSighting extends BlankServer {
+interface BlankSighting extends BlankServer {
   readonly kind: "blank";
   readonly incarnation: string;
 }

@@ -14,10 +14,6 @@ export function add(set: EndpointSet, index: number): EndpointSet {
   return set | (1 << index);
 }
 
-export function union(one: EndpointSet, other: EndpointSet): EndpointSet {
-  return one | other;
-}
-
 export function intersection(one: EndpointSet, other: EndpointSet): EndpointSet {
   return one & other;
 }

@@ -2,6 +2,7 @@ import { describe, expect, test } from "vitest";
 import type { ChangeServersOptions, ServerChange } from "../../../../src/core/admin/change-servers.js";
 import { createLocker, type Backend } from "../../../../src/index.js";
 import { faulty } from "../../../../src/testing/index.js";
+import { RestartingServer } from "../../../simulation/restarting-server.js";
 import {
   createStage,
   startedClient,
@@ -120,6 +121,30 @@ describe("a change", () => {
     expect(saved).toEqual(["retired", "retired", NEW, NEW]);
   });
 
+  test.for([1, 2])(
+    "fails if a server restarts from its previous snapshot during save %i",
+    async (crashing) => {
+      const stage = createStage();
+      const settings = { maxValidityMs: 60_000, system: stage.time.process() };
+      const server = new RestartingServer("a", stage.time, { durable: false });
+      const { backend } = server;
+      await stage.wait(createLocker({ backends: [backend], ...settings }).admin.bootstrap());
+      await server.save();
+
+      let saves = 0;
+      const save = async (): Promise<boolean> => {
+        if (++saves === crashing) await server.restartFromSnapshot();
+        return server.save();
+      };
+      const saving: Backend = { ...backend, open: (deployment) => ({ ...backend.open(deployment), save }) };
+      const others = removed(stage, [1, 2]);
+      const [backends, remove] = crashing === 1 ? [others, [saving]] : [[saving, ...others], []];
+      const { admin } = createLocker({ backends, ...settings });
+      await expect(stage.wait(admin.changeServers({ remove }))).rejects.toThrow(/run it again/);
+      await stage.wait(admin.changeServers({ remove }));
+    },
+  );
+
   test("repairs a refusal, and outlasts the other list's lease", async () => {
     const stage = createStage();
     const client = await startedClient(stage);
@@ -181,7 +206,7 @@ describe("a change is refused, and changes no stamp,", () => {
     const options = { remove: removed(stage, remove, hung) };
     await expectRefusal(stage, () => change(stage, stage.client({ of }), options), TOO_FEW);
 
-    const confirmed = { ...options, othersAreStopped: true };
+    const confirmed = { ...options, othersAreStopped: true, force: true };
     expect(await change(stage, stage.client({ of }), confirmed)).toMatchObject({ isNeeded: true });
   });
 
@@ -195,6 +220,49 @@ describe("a change is refused, and changes no stamp,", () => {
       await expectRefusal(stage, () => change(stage, stage.client({ of: DEF }), options), TOO_FEW);
     },
   );
+
+  test.for([false, true])(
+    "if the removed server is blank, as under a wrong prefix (the new one is in use: %s)",
+    async (isInUse) => {
+      const stage = createStage();
+      if (isInUse) await startedClient(stage, { of: [1] });
+      const options = { remove: removed(stage, [0]) };
+      await expectRefusal(stage, () => change(stage, stage.client({ of: [1] }), options), {
+        ...TOO_FEW,
+        message: expect.stringContaining("b1 has no stamp, so check its prefix"),
+      });
+    },
+  );
+
+  test("if a server is added under the same pinned id, which could later be swapped", async () => {
+    const stage = createStage({ n: 4 });
+    await startedClient(stage, { of: ABC, listId: "pinned" });
+    const operator = stage.client({ of: [0, 1, 2, 3], listId: "pinned" });
+    await expectRefusal(stage, () => change(stage, operator), { option: "listId" });
+  });
+
+  test("if a server can't store a stamp", async () => {
+    const stage = createStage();
+    await startedClient(stage, { of: [0] });
+    const remove = removed(stage, [0]).map((each) => ({
+      ...each,
+      capabilities: { ...each.capabilities, decidesAlone: true },
+    }));
+    const attempt = (): Promise<unknown> => change(stage, stage.client({ of: [1] }), { remove });
+    await expectRefusal(stage, attempt, { message: expect.stringContaining("Stop all clients") });
+  });
+
+  test("if the old servers can't list their locks, unless it is forced", async () => {
+    const stage = createStage();
+    await startedClient(stage, { of: [0] });
+    const remove = removed(stage, [0]).map((backend): Backend => ({
+      ...backend,
+      open: (deployment) => ({ ...backend.open(deployment), list: async () => loseWrite() }),
+    }));
+    const operator = stage.client({ of: [1] });
+    await expectRefusal(stage, () => change(stage, operator, { remove }), { option: "force" });
+    expect(await change(stage, operator, { remove, force: true })).toMatchObject({ mayHideLongLocks: true });
+  });
 
   test("if an interrupted one has retired too few old servers, and the others hang", async () => {
     const stage = createStage({ n: 5 });
