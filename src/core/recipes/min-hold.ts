@@ -5,7 +5,7 @@
  * The backends store the whole time before the callback starts. From then on, no extension asks for less than
  * the rest of it, and a release only shortens the lock to that rest.
  */
-import { NoQuorumError, QuarantinedError } from "../errors/errors.js";
+import { NoQuorumError, QuarantinedError, type VoteReport } from "../errors/errors.js";
 import { confirmEverywhere } from "../locker/hold/detached-lock.js";
 import type { HeldLease } from "../locker/hold/held-lease.js";
 import type { LockerInternals } from "../locker/hold/internals.js";
@@ -68,13 +68,15 @@ export async function acquireWithMinHold(
 
 /** Short enough for every waiting host to see the winner's hold. */
 const MAX_RETRY_DELAY_MS = 250;
+const GRANTS_NO_OTHER: ReadonlySet<VoteReport["vote"]> = new Set(["granted", "quarantined", "blank"]);
 
 /**
  * Doesn't wait for a holder, but does wait for the servers. If every host gave up during a quarantine, nobody
  * would run this period's job.
  *
- * An outage is only waited out for half of the hold. Suppose this host alone is cut off, while another runs
- * the job. If it got the key after that hold had ended, it would run the job again.
+ * It only waits for half of the hold while the servers that it can't see could be a quorum. Suppose this host
+ * alone is cut off, while another runs the job. If it got the key after that hold had ended, it would run the
+ * job again.
  */
 async function acquireUnlessHeld(
   { core, acquire }: LockerInternals,
@@ -87,20 +89,26 @@ async function acquireUnlessHeld(
   const closing = core.drain.closingFor(options);
   const quarantineWaitMs = defaultWaitMs(resolved.deployment.quarantineMs);
   const outageWaitMs = Math.min(minHoldMs / 2, quarantineWaitMs);
-  const startedAt = system.now();
+  let waitedMs = 0;
+  let blindMs = 0;
 
   for (let hasWarned = false; ; hasWarned = true) {
+    const askedAt = system.now();
     try {
       return await acquire(keys, options);
     } catch (error) {
       if (!(error instanceof QuarantinedError || error instanceof NoQuorumError)) throw error;
-      const limitMs = outageWaitMs + (error instanceof QuarantinedError ? quarantineWaitMs : 0);
       if (!hasWarned) reporter.warn({ code: "LONG_WAIT", message: `still waiting: ${error.message}`, key });
 
       const delayMs = Math.min(MAX_RETRY_DELAY_MS, minHoldMs / 4) * (0.5 + system.random() / 2);
       await sleep(system, delayMs, either(closing, options.signal));
       throwIfInterrupted(closing, key, options.signal);
-      if (elapsedMs(startedAt, system.now()) >= limitMs) throw error;
+
+      const tookMs = elapsedMs(askedAt, system.now());
+      const grantingNoOther = error.votes.filter(({ vote }) => GRANTS_NO_OTHER.has(vote)).length;
+      waitedMs += tookMs;
+      if (core.endpoints.length - grantingNoOther >= core.quorum) blindMs += tookMs;
+      if (blindMs >= outageWaitMs || waitedMs >= outageWaitMs + quarantineWaitMs) throw error;
     }
   }
 }

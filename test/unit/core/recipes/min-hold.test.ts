@@ -152,6 +152,32 @@ test("a host that is cut off gives up before another host's hold has ended", asy
   expect(await stage.error(cutOff)).toMatchObject({ code: "NO_QUORUM" });
 });
 
+test("so does a host that is cut off from one server while another is quarantined", async () => {
+  const { stage, locker, links, rival } = await setUp();
+  wipe(stage, [0]);
+  links[2]?.kill();
+  await stage.wait(rival.tryWithLock("k", { minHoldMs: 20_000 }, noWork));
+  const cutOff = locker.tryWithLock("k", { minHoldMs: 20_000 }, () => expect.fail("it ran twice"));
+  expect(await stage.error(cutOff)).toMatchObject({ code: "QUARANTINED" });
+});
+
+test("a job survives a short outage late in a quarantine", async () => {
+  const { stage, locker, links } = await setUp();
+  wipe(stage);
+  void stage.time.sleep(20_000).then(() => links.forEach((link) => link.kill()));
+  void stage.time.sleep(20_400).then(() => links.forEach((link) => link.revive()));
+  const call = locker.tryWithLock("k", { minHoldMs: 30_000 }, () => "ran");
+  expect(await stage.wait(call)).toMatchObject({ result: "ran" });
+});
+
+test("a job survives the quarantine of one server while another is down", async () => {
+  const { stage, locker, links } = await setUp();
+  wipe(stage, [0]);
+  links[2]?.kill();
+  const call = locker.tryWithLock("k", { minHoldMs: 5_000 }, () => "ran");
+  expect(await stage.wait(call)).toMatchObject({ result: "ran" });
+});
+
 test("a job survives an outage that is shorter than half of its hold", async () => {
   const { stage, locker, links } = await setUp();
   for (const link of links) link.kill();
