@@ -3,7 +3,7 @@
  */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
-import { connect, type AddressInfo, type Server } from "node:net";
+import { connect, createServer as createTcpServer, type AddressInfo, type Server } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createServer as createTlsServer, type Server as TlsServer } from "node:tls";
@@ -74,6 +74,14 @@ const ON_REDIS: readonly Mistake[] = [
     make: async () => {
       const web = createServer((_, response) => response.end());
       return { url: `redis://127.0.0.1:${await listening(web)}` };
+    },
+    says: /another service may be using that port/,
+  },
+  {
+    name: "the port of a service that hangs up",
+    make: async () => {
+      const rude = createTcpServer((socket) => socket.once("data", () => socket.resetAndDestroy()));
+      return { url: `redis://127.0.0.1:${await listening(rude)}` };
     },
     says: /another service may be using that port/,
   },
