@@ -43,7 +43,7 @@ export function stampedAddressOf(backend: Backend): string {
   const address = fullAddressOf(backend);
   const readable = address
     .replace(/ \[(.*)\]$/s, (_, namespace: string) => namespace && `/${namespace.replaceAll(",", "/")}`)
-    .replaceAll('"', "")
+    .replace(/\\?"/g, "")
     .replace(new RegExp(`[^!-~]|${LIST_SEPARATOR}`, "g"), "?");
   if (readable.length <= MAX_ADDRESS_LENGTH) return readable;
   return `${readable.slice(0, MAX_ADDRESS_LENGTH)}~${idOf(address)}`;
