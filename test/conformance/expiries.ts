@@ -30,7 +30,6 @@ export interface Expiries {
 export interface Times {
   readonly key?: string | undefined;
   readonly remainingMs?: number | undefined;
-  readonly lockedMs?: number | undefined;
   readonly counterLeftMs?: number | undefined;
 }
 
@@ -106,10 +105,9 @@ export class ExpiryJudge {
    * `key`.
    */
   agree(is: Times, should: Times): boolean {
-    const untimed = { remainingMs: undefined, lockedMs: undefined, counterLeftMs: undefined };
+    const untimed = { remainingMs: undefined, counterLeftMs: undefined };
     if (text({ ...is, ...untimed }) !== text({ ...should, ...untimed })) return false;
-    if (!this.#fits(is.remainingMs, should.remainingMs) || !this.#fits(is.lockedMs, should.lockedMs))
-      return false;
+    if (!this.#fits(is.remainingMs, should.remainingMs)) return false;
 
     const { key, remainingMs, counterLeftMs } = should;
     if (key === undefined || counterLeftMs === undefined) return true;
