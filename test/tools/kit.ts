@@ -47,8 +47,6 @@ interface InServiceOptions extends RedisBackendOptions {
 /** Sessions of the tests are one of three; quarantines last 3 s or so. */
 export const DEPLOYMENT: Deployment = deploymentOf({ maxValidityMs: 20_000, clockSkewMs: 500 });
 
-const deployments = new WeakMap<BackendSession, Deployment>();
-
 /** A fixture that starts servers, and stops them after the test. */
 export function starting<A extends unknown[], S extends { stop(): unknown }>(
   start: (...args: A) => Promise<S>,
@@ -114,9 +112,10 @@ export const test = plainTest.extend<Kit>({
   session: async ({ after, deployment: usual }, use) => {
     await use((backend, deployment = {}) => {
       const { maxValidityMs, clockSkewMs } = { ...usual, ...deployment };
-      const settings = { ...deploymentOf({ maxValidityMs, clockSkewMs }), ...deployment };
-      const session = openSession(backend, settings);
-      deployments.set(session, settings);
+      const session = openSession(backend, {
+        ...deploymentOf({ maxValidityMs, clockSkewMs }),
+        ...deployment,
+      });
       after(() => session.close());
       return session;
     });
@@ -201,10 +200,10 @@ export async function grant(
   return reply.fence;
 }
 
-/** Stamps the backend without a quarantine. A session that isn't from the fixture passes its deployment. */
+/** Stamps the backend with the session's own list, and without a quarantine. */
 export async function putInService(
   session: BackendSession,
-  deployment: Deployment = deployments.get(session) ?? DEPLOYMENT,
+  deployment: Deployment = (session as unknown as { readonly deployment: Deployment }).deployment,
 ): Promise<void> {
   const { kind, identity } = await session.status();
   const { incarnation, stamp = stampOf(listOf(deployment)) } = identity;
