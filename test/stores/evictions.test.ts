@@ -55,9 +55,7 @@ for (const { server, args, add, flush, deleteMetadata } of CACHES) {
   await describeWithServer(server, "a full cache", () => {
     test.concurrent("isn't blamed for a flush", async ({ started }) => {
       const { port, url } = await started(server, { args });
-      await using locker = await openLocker({
-        env: { QUORUM_LOCK_BACKENDS: url, QUORUM_LOCK_RESTART_GUARD: "strict" },
-      });
+      await using locker = await openLocker({ env: { QUORUM_LOCK_BACKENDS: url } });
       const metrics = createMetricsExporter(locker);
       await locker.admin.bootstrap();
 
@@ -69,18 +67,16 @@ for (const { server, args, add, flush, deleteMetadata } of CACHES) {
       expect(await locker.admin.bootstrap()).toMatchObject({ outcome: "in-use" });
     });
 
-    test.concurrent("is named instead of a startup wait that would never end", async ({ started }) => {
+    test.concurrent("is named instead of a quarantine that would never end", async ({ started }) => {
       const { port, url } = await started(server, { args });
       for (let i = 0; i < 60; i++) await add(port, `page:${i}`);
-      await using locker = await openLocker({
-        env: { QUORUM_LOCK_BACKENDS: url, QUORUM_LOCK_RESTART_GUARD: "strict" },
-      });
+      await using locker = await openLocker({ env: { QUORUM_LOCK_BACKENDS: url } });
       expect(await resultOf(locker)).toMatch(NAMED);
     });
 
     test.concurrent("is named in errors, warnings, metrics and check", async ({ started, cli }) => {
       const { port, url } = await started(server, { args });
-      const env = { QUORUM_LOCK_BACKENDS: url, QUORUM_LOCK_RESTART_GUARD: "strict" };
+      const env = { QUORUM_LOCK_BACKENDS: url };
       await using locker = await openLocker({ env });
       const warnings: string[] = [];
       locker.on("warning", ({ message }) => warnings.push(message));

@@ -194,7 +194,7 @@ await describeWithServer("consul", "a server that is not Consul, or is unhealthy
     const peekWith = (tls: object) =>
       session(consul(`https://127.0.0.1:${port}`, { tls: { servername: "locks.internal", ...tls } })).peek();
 
-    expect(await peekWith({ ca })).toEqual({ kind: "unused" });
+    expect(await peekWith({ ca })).toEqual({ kind: "blank" });
     await expectFault(peekWith({}), "BACKEND_NOT_CONNECTED", /certificate/);
   });
 });

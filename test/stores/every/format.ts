@@ -3,12 +3,13 @@
  * the same lock at once. The samples are not snapshots, on purpose: see "Change the stored format" in
  * CONTRIBUTING.md.
  */
-import { hash } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { expect } from "vitest";
 import { parse } from "yaml";
-import { addressIdsOf } from "../../../src/core/locker/endpoint/address-ids.js";
-import { formatMembership, initialMembership } from "../../../src/core/protocol/membership.js";
+import { nameWithoutKind } from "../../../src/core/errors/backend-name.js";
+import { resolveList } from "../../../src/core/options/list.js";
+import { listOf, stampOf } from "../../../src/core/protocol/stamp.js";
+import { withServer } from "../../../src/core/store/address.js";
 import { openSession } from "../../../src/core/store/session.js";
 import { acquire, DEPLOYMENT, eventually, expectFault, grant, test } from "../../tools/kit.js";
 import { HOUR_MS, mapTexts, placeholdersOf, type Data, type OpenRaw } from "./sample.js";
@@ -20,15 +21,13 @@ const MARK = { key: "held", token: 42 };
 
 export function itKeepsItsFormat(store: StoreOfKind): void {
   test("writes exactly what its sample shows", async ({ after }) => {
-    const { sample, raw, backend, session, counter, mask } = await setUp(store, after);
-    const [self = ""] = addressIdsOf([backend], "web-1");
-    const membership = formatMembership({
-      ...initialMembership("de9107ed", { ids: [self], quorum: 1 }),
-      self,
-    });
+    const { sample, raw, backend, address, stamp, session, counter, mask } = await setUp(store, after);
+    // The id of a list of several servers is a hash of these.
+    expect(withServer(backend.address, nameWithoutKind(backend))).toBe(address);
 
     await eventually("the table exists", () => session.status());
-    await session.endQuarantine((await session.status()).identity.incarnation, { membership });
+    const { incarnation } = (await session.status()).identity;
+    await session.writeStamp({ incarnation, stamp, skipsQuarantine: true });
     await grant(session, "held", { owner: OWNER, ttlMs: HOUR_MS });
     await session.raiseCounter("counted", BigInt(counter));
     await raw.guard?.setUp?.();
@@ -54,9 +53,11 @@ export function itKeepsItsFormat(store: StoreOfKind): void {
     await expect(raw.guard.pass({ ...MARK, token: 41 })).rejects.toMatchObject({ code: "STALE_TOKEN" });
   });
 
-  test("changes nothing on a server whose membership only a newer version can read", async ({ after }) => {
+  test("changes nothing on a server whose metadata record only a newer version can read", async ({
+    after,
+  }) => {
     const { sample, raw, session, counter, fill, mask } = await setUp(store, after);
-    const newer = mapTexts(sample, (text) => text.replace("<member>/1 ", "<member>/1/weights:2 "));
+    const newer = mapTexts(sample, (text) => text.replace("ql1 ", "ql2 "));
     await raw.load(fill(newer));
 
     for (const request of [
@@ -81,18 +82,17 @@ async function setUp(store: StoreOfKind, after: After) {
   const raw = await openRaw(server, after);
 
   const backend = store.fromUrl?.(server.url, after) ?? expect.fail("the store has no fromUrl");
-  const session = openSession(backend, SETTINGS, { newId: () => "c0ffee" });
+  const list = resolveList([backend], { listId: undefined, quorum: 1, restartGuard: "on" });
+  const stamp = stampOf(listOf({ ...SETTINGS, list }), ["f00d", "cafe"]);
+  const session = openSession(backend, { ...SETTINGS, list }, { newId: () => "c0ffee" });
   after(() => session.close());
 
   const file = await readFile(new URL(`../format/${store.kind}.yaml`, import.meta.url), "utf8");
-  const { address, data: sample } = parse(file) as { readonly address: string; readonly data: Data };
-  const member = hash(
-    "sha256",
-    address.replace("<port>", String(server.port)).replace("<dir>", server.dir),
-  ).slice(0, 8);
+  const { data: sample, ...parsed } = parse(file) as { readonly address: string; readonly data: Data };
+  const address = parsed.address.replace("<port>", String(server.port)).replace("<dir>", server.dir);
 
   const nowMs = Date.now();
   // Ahead of the clock, so that the next token depends on it.
   const counter = (nowMs + 2 * HOUR_MS) * 1_000;
-  return { sample, raw, backend, session, counter, ...placeholdersOf(raw, member, nowMs) };
+  return { sample, raw, backend, address, stamp, session, counter, ...placeholdersOf(raw, server, nowMs) };
 }

@@ -149,7 +149,7 @@ export function itIsSafeInTheMiddle(test: TestAPI<Kit>, store: Store): void {
             : session.extend({ key, owner: ALICE, ttlMs: 1_500, token: proposal(), mayHeal: true }),
         meanwhile: async (key) => ends[event]?.(direct, running, key),
         check: async ({ kind }, key) => {
-          expect(kind).toBe("quarantined");
+          expect(kind).toBe(event === "a wipe" ? "blank" : "quarantined");
           expect((await direct.inspect(key)).lock).toBeUndefined();
         },
       });

@@ -9,10 +9,11 @@ import { memory } from "../../../src/backends/memory.js";
 import { loadConfig } from "../../../src/config/index.js";
 import { KINDS } from "../../../src/config/kinds.js";
 import { InvalidOptionError } from "../../../src/core/errors/errors.js";
+import { resolveOptions } from "../../../src/core/options/locker.js";
 import { createLocker, type Locker } from "../../../src/index.js";
 import type { Backend } from "../../../src/core/store/backend.js";
 import { faulty } from "../../../src/testing/index.js";
-import { eventually, putInService, test, timed, type Kit } from "../../tools/kit.js";
+import { test, timed, type Kit } from "../../tools/kit.js";
 import { start, type After, type Running, type StoreOfKind } from "./store.js";
 import type { OptionTable, Trial, Variant } from "./option-table.js";
 
@@ -23,6 +24,7 @@ interface Service {
   readonly server: Running;
   readonly backend: Backend;
   readonly locker: Locker;
+  readonly listId: string;
   /** The service can only reach the first of them. */
   readonly others: readonly [Backend, Backend];
 }
@@ -51,15 +53,15 @@ export function itSurvivesOneDifferingOption(store: StoreOfKind, table: OptionTa
     list.map((trial, i) => ({ ...trial, title: `${option} (${i + 1}) ${trial.effect}` })),
   );
   for (const { title, ...trial } of trials) {
-    test(`a worker's ${title}`, ({ after, locker, session }) =>
-      runTrial(trial, { service, key: title }, { after, locker, session }));
+    test(`a worker's ${title}`, ({ after, locker }) =>
+      runTrial(trial, { service, key: title }, { after, locker }));
   }
 }
 
 async function runTrial(
   { effect, variant }: Trial,
   { service, key }: { readonly service: Service; readonly key: string },
-  kit: Pick<Kit, "after" | "locker" | "session">,
+  kit: Pick<Kit, "after" | "locker">,
 ): Promise<void> {
   const backend = await backendOf(variant, service.server, kit.after);
   if (effect === "only affects access") {
@@ -71,17 +73,16 @@ async function runTrial(
     expect(backend.address).not.toBe(service.backend.address);
     return;
   }
-  // Without this, the quarantine of an empty namespace would hide a second vote.
-  if (effect === "selects another namespace") {
-    const session = kit.session(backend, SETTINGS);
-    await eventually("the namespace is in service", () => putInService(session));
-  }
 
   const [nearService, nearWorker] = [faulty(service.others[0]), service.others[1]];
-  const worker = kit.locker({ ...SETTINGS, backends: [backend, nearService, nearWorker] });
-  const warnings: string[] = [];
-  worker.on("warning", ({ code }) => warnings.push(code));
-  // This is when the worker would install the membership on a namespace that it takes for a restarted member.
+  const listId = effect === "shares the locks under an alias" ? service.listId : undefined;
+  const worker = kit.locker({ ...SETTINGS, listId, backends: [backend, nearService, nearWorker] });
+  worker.on("warning", () => undefined);
+  if (effect === "selects another namespace" || effect === "is refused by the server") {
+    expect(backend.address === service.backend.address).toBe(effect === "is refused by the server");
+    await expect(worker.acquire(key)).rejects.toMatchObject({ code: "DEPLOYMENT_MISMATCH" });
+    return;
+  }
   await worker.withLock(`${key} before`, { waitMs: 20_000 }, () => undefined);
   await worker.admin.checkHealth();
 
@@ -92,24 +93,7 @@ async function runTrial(
   const { value: second, error } = await timed(worker.acquire(key, { waitMs: 200 }));
   lease.assertHeld();
   expect(second?.token, "the token of a second holder").toBeUndefined();
-
-  switch (effect) {
-    case "shares the locks":
-      expect(backend.address).toBe(service.backend.address);
-      expect(error).toMatchObject({ code: "LOCK_HELD" });
-      expect(warnings).not.toContain("MEMBERSHIP_MISMATCH");
-      return;
-    case "shares the locks under an alias":
-      expect(error).toMatchObject({ code: "LOCK_HELD" });
-      return;
-    case "selects another namespace":
-      expect(backend.address).not.toBe(service.backend.address);
-      expect(String(error)).toContain("prefix, keyPrefix, table, collection and database");
-      return;
-    case "is refused by the server":
-      expect(error).toMatchObject({ code: "DEPLOYMENT_MISMATCH" });
-      return;
-  }
+  expect(error).toMatchObject({ code: "LOCK_HELD" });
 }
 
 async function startService(store: StoreOfKind, after: After): Promise<Service> {
@@ -120,13 +104,14 @@ async function startService(store: StoreOfKind, after: After): Promise<Service> 
   const backend = await backendOf(() => server.url, server, after);
   const others = [memory({ name: "near-service" }), memory({ name: "near-worker" })] as const;
   const nearWorker = faulty(others[1]);
-  const locker = createLocker({ ...SETTINGS, backends: [backend, others[0], nearWorker] });
+  const options = { ...SETTINGS, backends: [backend, others[0], nearWorker] };
+  const locker = createLocker(options);
   after(() => locker.close());
   locker.on("warning", () => undefined);
   await locker.admin.bootstrap();
   await locker.withLock("first", () => undefined);
   nearWorker.kill();
-  return { server, backend, locker, others };
+  return { server, backend, locker, listId: resolveOptions(options).deployment.list.id, others };
 }
 
 async function backendOf(variant: Variant, server: Running, after: After): Promise<Backend> {

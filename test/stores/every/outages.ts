@@ -103,16 +103,13 @@ export function itSurvivesOutages(test: TestAPI<Kit>, store: Store): void {
     }
   });
 
-  test("that lost its data is quarantined, and has a new incarnation", async ({
-    running,
-    direct: session,
-  }) => {
+  test("that lost its data is blank, and has a new incarnation", async ({ running, direct: session }) => {
     const before = await session.status();
     await running.restart("lost");
     await eventually("it is back", () => session.status());
     const after = await session.status();
-    expect(after).toMatchObject({ kind: "quarantined" });
+    expect(after).toMatchObject({ kind: "blank" });
     expect(after.identity.incarnation).not.toBe(before.identity.incarnation);
-    expect((await acquire(session, freshKey())).kind).toBe("quarantined");
+    expect((await acquire(session, freshKey())).kind).toBe("blank");
   });
 }

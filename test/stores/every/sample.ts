@@ -4,7 +4,7 @@
  *
  * - `<ms+1h>`: an hour from now, on one of the clocks in {@link placeholdersOf}.
  * - `<origin>`: the server's own id.
- * - `<member>`: the member id that clients derive from the sample's `address`.
+ * - `<port>` and `<dir>`: where the server listens, and where it keeps its files.
  * - `<random>`: a random id.
  * - `<seal>`: at the end of a path, a hash of the value at its parent.
  */
@@ -42,7 +42,7 @@ const TIME = /(?<![\w~.-])(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d|\d{7,})(\.\d+)?\b/g;
 const RANDOM_ID = /^[\da-f-]{32,36}$/;
 
 /** `fill` replaces the placeholders with values, and `mask` does the reverse. */
-export function placeholdersOf({ origin, uptimeMs = NaN }: RawServer, member: string, nowMs: number) {
+export function placeholdersOf({ origin, uptimeMs = NaN }: RawServer, { port, dir }: Running, nowMs: number) {
   const clocksAfter = (hours: number): Data<number> => {
     const ms = nowMs + hours * HOUR_MS;
     return { s: ms / 1_000, ms, us: ms * 1_000, uptime: uptimeMs + hours * HOUR_MS };
@@ -65,7 +65,11 @@ export function placeholdersOf({ origin, uptimeMs = NaN }: RawServer, member: st
     return text;
   };
 
-  const names = Object.entries({ "<member>": member, ...(origin !== undefined && { "<origin>": origin }) });
+  const names = Object.entries({
+    "localhost:<port>": `localhost:${port}`,
+    "<dir>": dir,
+    ...(origin !== undefined && { "<origin>": origin }),
+  });
   return {
     fill(sample: Data): Data {
       const data = mapTexts(sample, (text) =>

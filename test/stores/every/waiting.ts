@@ -16,7 +16,7 @@ import {
   test as plainTest,
 } from "../../tools/kit.js";
 import { processSystem } from "../../../src/core/locker/time/system.js";
-import { DEFAULTS } from "../../../src/core/options/limits.js";
+import { resolveOptions } from "../../../src/core/options/locker.js";
 import { initBackends } from "../../tools/init-servers.js";
 import { changed } from "../../tools/vitest/changed.js";
 import { startTcpProxy } from "../../tools/servers/tcp-proxy.js";
@@ -91,9 +91,11 @@ export function itHandsOver(store: StoreOfKind): void {
     place,
     session,
   }) => {
-    const [holder, waiter] = [1, 2].map(() =>
-      session(place.backend(place.port), { maxValidityMs: DEFAULTS.maxValidityMs }),
-    ) as [BackendSession, BackendSession];
+    const { deployment } = resolveOptions({ backends: [place.backend(place.port)] });
+    const [holder, waiter] = [1, 2].map(() => session(place.backend(place.port), deployment)) as [
+      BackendSession,
+      BackendSession,
+    ];
     await putInService(holder);
     const called = new Set<string>();
     waiter.watch?.((ticket, inMs) => inMs === 0 && called.add(ticket));

@@ -11,6 +11,6 @@ data:
     value: <us+0h> 5ec2e7~3600000:web-1
     leasedUntil: <ms+1h>
   ql/meta:
-    value: ql1 d.<origin>.c0ffee 30000 0 de9107ed/2.0/<member>/<member>/1 - 0 length=33000
+    value: ql1 d.<origin>.c0ffee 0 33000 single/1/1/30000 localhost:<port>/ql f00d;cafe
   quorum-lock/server:
     value: <random>

@@ -8,6 +8,6 @@ data:
     value: '{"ql":1,"key":"held","owner":"5ec2e7~3600000:web-1","fence":"<us+0h>","expiresAt":<uptime+1h>,"counter":"<us+0h>","retainUntil":<uptime+2h>}'
     expiresAt: <s+2h>
   ql:meta:
-    value: ql1 v.<origin>.0.c0ffee 30000 0 de9107ed/2.0/<member>/<member>/1 - 0 length=33000
+    value: ql1 v.<origin>.0.c0ffee 0 33000 single/0/1/30000 localhost:<port>/ql f00d;cafe
   quorum-lock:server:
     value: <random>

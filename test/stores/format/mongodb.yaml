@@ -12,7 +12,7 @@ data:
       v: <random>
     - _id: { ql: meta }
       v: <random>
-      text: ql1 d.c0ffee 30000 0 de9107ed/2.0/<member>/<member>/1 - 0 length=33000
+      text: ql1 d.c0ffee 0 33000 single/1/1/30000 localhost:<port>/quorum_lock/locks f00d;cafe
   shop.accounts:
     - _id: alice
       fence: { $numberInt: "42" }

@@ -12,7 +12,7 @@ data:
       - changes bigint NOT NULL DEFAULT 0
     rows:
       - k: ""
-        owner: ql1 d.<origin>.0.c0ffee 30000 0 de9107ed/2.0/<member>/<member>/1 - 0 length=33000
+        owner: ql1 d.<origin>.0.c0ffee 0 33000 single/1/1/30000 localhost:<port>/test/quorum_lock f00d;cafe
         fence: "0"
         counter: "0"
         expires_at: 1970-01-01 00:00:00.000000

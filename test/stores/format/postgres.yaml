@@ -19,7 +19,7 @@ data:
       - wait_queue text[]
     rows:
       - key: ""
-        owner: ql1 d.<origin>.c0ffee 30000 0 de9107ed/2.0/<member>/<member>/1 - 0 length=33000
+        owner: ql1 d.<origin>.c0ffee 0 33000 single/1/1/30000 localhost:<port>/postgres/quorum_lock/public/quorum_lock f00d;cafe
         fence: null
         counter: "0"
         expires_at: 1970-01-01 00:00:00+00

@@ -2,7 +2,7 @@
 address: localhost:<port> [0,"ql"]
 data:
   ql:meta:
-    value: ql1 v.<origin>.0.c0ffee 30000 0 de9107ed/2.0/<member>/<member>/1 - 0 length=33000
+    value: ql1 v.<origin>.0.c0ffee 0 33000 single/0/1/30000 localhost:<port>/0/ql f00d;cafe
   ql:{:counted}:f:
     value: <us+2h>
     expiresAt: <ms+3h>

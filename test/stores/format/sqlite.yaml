@@ -1,5 +1,5 @@
 # Before you edit this sample, read "Change the stored format" in CONTRIBUTING.md.
-address: localhost<dir>/locks.db ["\"quorum_lock\""]
+address: <dir>/locks.db ["\"quorum_lock\""]
 data:
   quorum_lock:
     columns:
@@ -14,7 +14,7 @@ data:
       - retain_until_wall_ms REAL
     rows:
       - key: ""
-        owner: ql1 d.c0ffee 30000 0 de9107ed/2.0/<member>/<member>/1 - 0 length=33000
+        owner: ql1 d.c0ffee 0 33000 single/1/1/30000 <dir>/locks.db/quorum_lock f00d;cafe
         fence: null
         counter: 0
         boot: null

@@ -10,6 +10,6 @@ data:
   /quorum-lock/keys/c2: ""
   /quorum-lock/keys/c2/0dea4d876b5b8fb0a1814b43017030cea6d4ac30b2d9ae71b404d2faba49b5: '{"ql":1,"key":"held","owner":"5ec2e7~3600000:web-1","fence":"<us+0h>","expiresAt":<ms+1h>,"counter":"<us+0h>","retainUntil":<ms+2h>}'
   /quorum-lock/keys/c2/0dea4d876b5b8fb0a1814b43017030cea6d4ac30b2d9ae71b404d2faba49b5/<seal>: ""
-  /quorum-lock/meta: ql1 d.c0ffee 30000 0 de9107ed/2.0/<member>/<member>/1 - 0 length=33000
+  /quorum-lock/meta: ql1 d.c0ffee 0 33000 single/1/1/30000 localhost:<port>//quorum-lock f00d;cafe
   /quorum-lock/meta/<seal>: ""
   /quorum-lock/server: <random>

@@ -63,9 +63,7 @@ export async function describeProfile({ service, server, start, changesServers }
 
       const states: string[] = [];
       expect(await both.admin.changeServers({ onProgress: ({ state }) => states.push(state) })).toMatchObject(
-        {
-          quorum: 2,
-        },
+        { to: { quorum: 2 } },
       );
       expect(states).not.toContain("unsaved");
     });

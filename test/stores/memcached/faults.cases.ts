@@ -49,14 +49,14 @@ export async function describeFaults(name: MemcachedName): Promise<void> {
       expect((await asked).error).toBeUndefined();
     });
 
-    test("flush_all puts the backend into quarantine", async ({ server, inService }) => {
+    test("flush_all leaves the backend blank", async ({ server, inService }) => {
       const running = await server(name);
       const session = await inService(running);
       const before = await session.status();
       await grant(session, "k", MORE);
       await say(running, "flush_all\r\n", "OK\r\n");
       const reply = await acquire(session, "k", { ...MORE, owner: BOB });
-      expect(reply.kind).toBe("quarantined");
+      expect(reply.kind).toBe("blank");
       expect((await session.status()).identity.incarnation).not.toBe(before.identity.incarnation);
     });
 

@@ -57,11 +57,7 @@ await describeWithServer("mongodb-8", "what is stored in MongoDB", () => {
     expect(await locks.findOne({ _id: { ql: "meta" } })).not.toHaveProperty("retainUntil");
   });
 
-  test("a write that overlaps a quarantine fails, but not one that overlaps a change of membership", async ({
-    place,
-    client,
-    session,
-  }) => {
+  test("a write that overlaps a quarantine fails", async ({ place, client, session }) => {
     const theirs = client(place);
     await putInService(session(backendOn(theirs, place)));
     const locks = theirs.db(place.database).collection<Document>("locks");
@@ -75,7 +71,6 @@ await describeWithServer("mongodb-8", "what is stored in MongoDB", () => {
       return updateAll(locks as unknown as Collection, command, { name: "mongodb", options: {} });
     };
 
-    expect(await writeDuring({ ballot: 7n, membership: undefined })).toBe(1);
     for (const change of [{ quarantinedUntil: 1 }, { quarantinedUntil: 10 }, { incarnation: "other" }]) {
       await expectFault(writeDuring(change), "BACKEND_REFUSED", /was quarantined/);
     }

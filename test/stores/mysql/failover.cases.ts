@@ -3,7 +3,16 @@ import { raise } from "../../../src/testing/conformance/stage.js";
 import { expect } from "vitest";
 import { mysql, mysqlLocksSchema } from "../../../src/backends/mysql.js";
 import type { BackendSession } from "../../../src/core/store/backend.js";
-import { acquire, ALICE, BOB, eventually, expectFault, grant, proposal } from "../../tools/kit.js";
+import {
+  acquire,
+  ALICE,
+  BOB,
+  eventually,
+  expectFault,
+  grant,
+  proposal,
+  putInService,
+} from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { type MysqlServerName } from "../../tools/servers/start-sql.js";
 import { startTcpProxy } from "../../tools/servers/tcp-proxy.js";
@@ -66,8 +75,7 @@ export async function describeFailover(product: MysqlServerName): Promise<void> 
         after(() => name.close());
         const named = as(user, { ...old, url: old.url.replace(String(old.port), String(name.port)) });
         const opened = session(mysql(pool(named)), { maxValidityMs: 4_000 });
-        const status = await opened.status();
-        await opened.endQuarantine(status.identity.incarnation);
+        await putInService(opened);
         // Uses several connections. None may stay on the old primary.
         await Promise.all(Array.from({ length: 8 }, (_, n) => grant(opened, `job-${n}`, { ttlMs: 60_000 })));
 

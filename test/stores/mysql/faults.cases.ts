@@ -10,6 +10,7 @@ import {
   expectFault,
   grant,
   IN_TIME_MS,
+  putInService,
   timed,
 } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
@@ -20,7 +21,7 @@ export async function describeRefusals(product: MysqlServerName): Promise<void> 
   await describeWithServer(product, "what a server refuses", () => {
     test("a read-only request creates no table", async ({ mysqlServer, pool, session }) => {
       const client = pool(await mysqlServer(product));
-      expect(await session(mysql(client)).peek()).toEqual({ kind: "unused" });
+      expect(await session(mysql(client)).peek()).toEqual({ kind: "blank" });
       expect((await client.query("SHOW TABLES"))[0]).toEqual([]);
     });
 
@@ -94,8 +95,7 @@ export async function describeRefusals(product: MysqlServerName): Promise<void> 
       await admin.query(mysqlLocksSchema({ table: "locks.held" }));
       await expectFault(acquire(opened, "k"), "BACKEND_NO_PERMISSION", /lacks permissions/);
       await admin.query("GRANT SELECT, INSERT, UPDATE, DELETE ON locks.held TO app");
-      const status = await opened.status();
-      await opened.endQuarantine(status.identity.incarnation);
+      await putInService(opened);
       await grant(opened, "k");
       expect((await opened.checkHealth()).findings.filter(({ level }) => level !== "good")).toEqual([]);
     });

@@ -12,6 +12,7 @@ import {
   expectFault,
   grant,
   IN_TIME_MS,
+  putInService,
   timed,
 } from "../../tools/kit.js";
 import { describeWithAllServers, describeWithServer } from "../../tools/servers/needs.js";
@@ -73,7 +74,7 @@ await describeWithServer("postgres", "what a server refuses", () => {
     const crowd = await Promise.all(Array.from({ length: 20 }, (_, i) => full.inspect(`k-${i}`)));
     expect(crowd, "one connection serves all, where the server takes no more").toHaveLength(20);
     const right = session(postgres(pool(as("locks:right", server))));
-    expect((await right.status()).kind).toBe("quarantined");
+    expect((await right.status()).kind).toBe("blank");
   });
 
   test("the error for a user who may not create the table contains the right statement", async ({
@@ -98,8 +99,7 @@ await describeWithServer("postgres", "what a server refuses", () => {
     const forbidden = await expectFault(opened.status(), "BACKEND_NO_PERMISSION", /lacks permissions/);
     expect(forbidden.message).toContain(await remedyOf(opened));
     await client.query(await remedyOf(opened));
-    const status = await opened.status();
-    await opened.endQuarantine(status.identity.incarnation);
+    await putInService(opened);
     await grant(opened, "k");
     await client.query("GRANT DELETE ON locks.held TO PUBLIC");
     expect(await remedyOf(opened)).toBe('REVOKE ALL ON "locks"."held" FROM PUBLIC');

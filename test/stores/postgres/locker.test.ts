@@ -61,7 +61,7 @@ await describeWithServer("postgres", "a locker over one PostgreSQL", () => {
     const { server, session, client } = await inUse();
     const before = await session.status();
     await client.query("TRUNCATE quorum_lock");
-    expect((await acquire(session, "k")).kind).toBe("quarantined");
+    expect((await acquire(session, "k")).kind).toBe("blank");
     const truncated = await session.status();
     expect(truncated.identity.incarnation).not.toBe(before.identity.incarnation);
     await putInService(session);
@@ -72,7 +72,7 @@ await describeWithServer("postgres", "a locker over one PostgreSQL", () => {
     await grant(session, "k", { ttlMs: 60_000 });
     await server.restart("kept");
     await eventually("it answers", () => session.status());
-    expect((await acquire(session, "k", { owner: BOB })).kind).toBe("quarantined");
+    expect((await acquire(session, "k", { owner: BOB })).kind).toBe("blank");
   });
 
   test("counters are deleted after their retention, but never live locks or the metadata record", async ({

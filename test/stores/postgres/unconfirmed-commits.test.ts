@@ -35,7 +35,6 @@ await describeWithServer("pgbouncer", "a primary without its synchronous standby
         () => session.release("long", LONG),
         () => session.forceRelease("forced"),
         () => session.raiseCounter("raised", 7n),
-        () => session.updateMembership({ ballot: 7n }),
         () => session.quarantine(),
       ];
 

@@ -1,39 +1,41 @@
 /** The tests of `change-servers.test.ts` that `nightly/versions.test.ts` repeats on other servers. */
 import { expect } from "vitest";
 import type { ServerName } from "../../../scripts/servers.mjs";
+import { parseMetadata } from "../../../src/core/protocol/metadata.js";
+import type { Stamp } from "../../../src/core/protocol/stamp.js";
 import type { RunningRedis } from "../../tools/servers/redis-server.js";
 import { backendsOn, test } from "../../tools/kit.js";
 
 export const QUICK = { maxValidityMs: 1_000, clockSkewMs: 0 } as const;
 export const SNAPSHOTS = ["--save", "3600", "1"];
 
-export function itSavesMemberships(names: readonly ServerName[]): void {
+export function itSavesStamps(names: readonly ServerName[]): void {
   test.for(names)(
-    "has each %s save it, also one that was taken out",
+    "has each %s save its stamp, also one that was removed",
     async (server, { servers, client, locker }) => {
       const three = await servers(3, { server, args: SNAPSHOTS });
       await locker({ ...QUICK, backends: backendsOn(three.slice(0, 1), client) }).withLock(
         "a",
         () => undefined,
       );
-      const all = locker({ ...QUICK, backends: backendsOn(three, client) });
-      await all.admin.changeServers();
+      await locker({ ...QUICK, backends: backendsOn(three, client) }).admin.changeServers();
       for (const server of three) {
         await server.restart("kept");
-        expect(await setOf(server)).toBe("4 of 3");
+        expect((await stampOn(server))?.servers).toHaveLength(3);
       }
-      await all.admin.changeServers({ without: [`127.0.0.1:${three[2]?.port}`] });
-      for (const server of three) {
-        await server.restart("kept");
-        expect(await setOf(server)).toBe("5 of 2");
-      }
+
+      const two = locker({ ...QUICK, backends: backendsOn(three.slice(0, 2), client) });
+      await two.admin.changeServers({ remove: backendsOn(three.slice(2), client) });
+      for (const server of three) await server.restart("kept");
+      expect(await Promise.all(three.map(stampOn))).toMatchObject([
+        { servers: [expect.any(String), expect.any(String)], isRetired: false },
+        { servers: [expect.any(String), expect.any(String)], isRetired: false },
+        { isRetired: true },
+      ]);
     },
   );
 }
 
-/** The version and size of the membership that the server has stored. */
-export async function setOf(server: RunningRedis): Promise<string> {
-  const [, , , , set = "-"] = String(await server.cli("GET", "ql:meta")).split(" ");
-  const [, version = "", , ids = ""] = set.split("/");
-  return `${version.split(".")[0]} of ${ids.split(".").length}`;
+export async function stampOn(server: RunningRedis): Promise<Stamp | undefined> {
+  return parseMetadata(String(await server.cli("GET", "ql:meta")))?.stamp;
 }

@@ -1,9 +1,9 @@
-/** A reconfiguration on servers that write snapshots. No restart may bring back a previous membership. */
+/** A change of the list on servers that write snapshots. No restart may bring back a previous stamp. */
 import { describe, expect } from "vitest";
 import type { ChangeProgress } from "../../../src/core/admin/index.js";
 import type { RunningRedis } from "../../tools/servers/redis-server.js";
 import { backendsOn, test } from "../../tools/kit.js";
-import { itSavesMemberships, QUICK, setOf, SNAPSHOTS } from "./change-servers.cases.js";
+import { itSavesStamps, QUICK, SNAPSHOTS, stampOn } from "./change-servers.cases.js";
 
 async function field(server: RunningRedis, name: string): Promise<string | undefined> {
   const info = String(await server.cli("INFO", "persistence"));
@@ -11,7 +11,7 @@ async function field(server: RunningRedis, name: string): Promise<string | undef
 }
 
 describe("changeServers() on servers with snapshots", () => {
-  itSavesMemberships(["redis-6", "redis-7"]);
+  itSavesStamps(["redis-6", "redis-7"]);
 
   test("says which one may not save, and goes on", async ({ servers, client, locker }) => {
     const two = await servers(2, {
@@ -22,10 +22,10 @@ describe("changeServers() on servers with snapshots", () => {
     const seen: ChangeProgress[] = [];
     const all = locker({ ...QUICK, backends: backendsOn(two, client) });
     const onProgress = (progress: ChangeProgress): void => void seen.push(progress);
-    expect(await all.admin.changeServers({ onProgress })).toMatchObject({ quorum: 2 });
-    const unsaved = seen.filter(({ state }) => state === "unsaved");
-    expect(new Set(unsaved.flatMap(({ servers }) => servers)).size).toBe(2);
-    for (const { problem } of unsaved) expect(problem).toContain("bgsave");
+    expect(await all.admin.changeServers({ onProgress })).toMatchObject({ to: { quorum: 2 } });
+    const unsaved = seen.flatMap((progress) => (progress.state === "unsaved" ? [progress.error] : []));
+    expect(new Set(unsaved.map(({ backend }) => backend)).size).toBe(2);
+    for (const { message } of unsaved) expect(message).toContain("bgsave");
   });
 
   const NO_CONFIG = ["--rename-command", "CONFIG", ""];
@@ -47,7 +47,7 @@ describe("changeServers() on servers with snapshots", () => {
 
       const problems: unknown[] = [];
       await both?.admin.changeServers({
-        onProgress: (progress) => progress.state === "unsaved" && problems.push(progress.problem),
+        onProgress: (progress) => progress.state === "unsaved" && problems.push(progress.error.message),
       });
       expect(problems[0]).toEqual(problem && expect.stringContaining(problem));
 
@@ -55,7 +55,7 @@ describe("changeServers() on servers with snapshots", () => {
       await Promise.all([alone?.close(), both?.close()]);
       for (const each of two) {
         await each.restart("kept");
-        if (saves) expect(await setOf(each)).toMatch(/ of 2$/);
+        if (saves) expect((await stampOn(each))?.servers).toHaveLength(2);
         else expect(await each.cli("DBSIZE")).toBe(0);
       }
     },

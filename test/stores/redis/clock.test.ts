@@ -15,6 +15,7 @@ describe.skipIf(why !== undefined)("a Redis that starts with its clock two hours
       const server = await startWithClock(TWO_HOURS_MS);
       after(() => server.stop());
       const opened = session(redis(client(server), { durable }));
+      await opened.quarantine();
       const before = await acquire(opened, "k");
       expect(before).toMatchObject({ kind: "quarantined" });
       await server.setClock(0);

@@ -14,6 +14,7 @@ import {
   eventually,
   figure,
   grant,
+  putInService,
   test as plainTest,
 } from "../../tools/kit.js";
 
@@ -55,6 +56,7 @@ await describeWithServer("redis-7", "a Sentinel group", () => {
             lazyConnect: true,
           });
           const opened = session(redis(users), { restartGuard: "off" });
+          await putInService(opened);
           opened.watch?.(() => undefined);
           const token = await grant(opened, "k");
           const connected = async (to: RunningRedis): Promise<boolean> =>

@@ -17,6 +17,7 @@ import {
   figure,
   grant,
   proposal,
+  putInService,
   test,
   timed,
 } from "../../tools/kit.js";
@@ -185,6 +186,7 @@ export async function describeMinimalAcl(name: ServerName): Promise<void> {
       await useAll(session(redis(client(redisServer, as), { durable: true })), redisServer.cli);
       await redisServer.cli("FLUSHALL");
       const opened = session(redis(client(redisServer, as)), { restartGuard: "off" });
+      await putInService(opened);
       await grant(opened, "k");
     });
 
@@ -221,12 +223,7 @@ async function useAll(
   session: BackendSession,
   cli: (...args: (string | number)[]) => Promise<unknown>,
 ): Promise<void> {
-  const status = await session.status();
-  if (status.kind === "quarantined") {
-    await session.installMembership(status.identity.incarnation, "one/2.0/a/a.b.c/2");
-    await session.endQuarantine(status.identity.incarnation);
-  }
-  expect((await session.status()).kind).toBe("in-service");
+  await putInService(session);
   await cli("SCRIPT", "FLUSH");
   const fence = await grant(session, "k");
   expect((await acquire(session, "k", { owner: BOB })).kind).toBe("held");

@@ -29,7 +29,10 @@ await describeWithServer("redis-7", "openLocker", () => {
 
     const mismatch = { code: "DEPLOYMENT_MISMATCH", message: expect.stringContaining("maxValidityMs 30000") };
     await expect(open(urls, after, { maxValidityMs: 10_000 })).rejects.toMatchObject(mismatch);
-    await expect(open(urls, after, { restartGuard: "off" })).rejects.toMatchObject(mismatch);
+    await expect(open(urls, after, { restartGuard: "off" })).rejects.toMatchObject({
+      ...mismatch,
+      message: expect.stringContaining('restartGuard "on"'),
+    });
     await eventually("its connections are closed", async () =>
       String(await three[0]?.cli("INFO", "clients")).includes("connected_clients:1\r"),
     );

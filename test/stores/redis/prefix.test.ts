@@ -38,7 +38,7 @@ await describeWithServer("redis-7", "prefixes with colons", (server) => {
     const redisServer = await start({ server });
     const sessions = [];
     for (const [i, [prefix, key]] of PLACES.entries()) {
-      const opened = session(redis(client(redisServer), { prefix }), { quorum: i + 1 });
+      const opened = session(redis(client(redisServer), { prefix }), { maxValidityMs: 20_000 + i });
       await putInService(opened);
       await grant(opened, key, { owner: i % 2 === 0 ? ALICE : BOB });
       sessions.push(opened);

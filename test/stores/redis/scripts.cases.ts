@@ -4,7 +4,7 @@ import { describe, expect } from "vitest";
 import type { ServerName } from "../../../scripts/servers.mjs";
 import type { BackendSession } from "../../../src/core/store/backend.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
-import { acquire, ALICE, BOB, grant, proposal, test } from "../../tools/kit.js";
+import { acquire, ALICE, BOB, grant, proposal, putInService, test } from "../../tools/kit.js";
 
 export async function describeScripts(name: ServerName): Promise<void> {
   await describeWithServer(name, "the scripts", (serverName) => {
@@ -33,12 +33,9 @@ export async function describeScripts(name: ServerName): Promise<void> {
         await flush();
         expect(await session.forceRelease("k")).toBe(false);
         await flush();
-        const { identity } = await session.status();
+        await session.quarantine();
         await flush();
-        await session.installMembership(identity.incarnation, "one/2.0/a/a.b.c/2");
-        await flush();
-        await session.endQuarantine(identity.incarnation);
-        expect((await session.status()).kind).toBe("in-service");
+        await putInService(session);
       });
     });
   });

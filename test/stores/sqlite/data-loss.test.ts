@@ -180,14 +180,14 @@ test("a deleted or replaced file counts as a data loss, even for a process that 
   const first = await session.status();
   await grant(session, "k", { ttlMs: 60_000 });
   await rm(path);
-  expect((await acquire(session, "k", { owner: BOB })).kind).toBe("quarantined");
+  expect((await acquire(session, "k", { owner: BOB })).kind).toBe("blank");
   // That is when libsql would close the old connection.
   await collectGarbage();
   const second = await session.status();
   expect(second.identity.incarnation).not.toBe(first.identity.incarnation);
   await putInService(session);
   await rename(path, `${path}.old`);
-  expect((await acquire(session, "k", { owner: BOB })).kind).toBe("quarantined");
+  expect((await acquire(session, "k", { owner: BOB })).kind).toBe("blank");
 });
 
 test("a file that is deleted while it is being opened counts as a data loss", async ({
@@ -204,14 +204,14 @@ test("a file that is deleted while it is being opened counts as a data loss", as
   });
   const database = hooked(path, (sql, on) => sql.startsWith("PRAGMA synchronous") && remove(on));
 
-  expect((await acquire(session(sqlite(database)), "k")).kind).toBe("quarantined");
+  expect((await acquire(session(sqlite(database)), "k")).kind).toBe("blank");
 });
 
 test("a dropped table counts as a data loss", async ({ path, database, ready }) => {
   const session = await ready(path);
   database(path).exec("DROP TABLE quorum_lock");
 
-  expect((await acquire(session, "k")).kind).toBe("quarantined");
+  expect((await acquire(session, "k")).kind).toBe("blank");
 });
 
 test("a swap that saw no metadata record conflicts once there is one", async ({
@@ -345,6 +345,7 @@ test("a quarantine under a clock that was ahead begins again when the clock is c
 }) => {
   let aheadMs = 2 * HOUR_MS;
   const session = onHost(path, { wallMs: () => Date.now() + aheadMs });
+  await session.quarantine();
   const before = await acquire(session, "k", { owner: ALICE });
   aheadMs = 0;
   const reply = await acquire(session, "k", { owner: ALICE });
@@ -356,13 +357,13 @@ test("a read-only request creates neither the table nor the file", async ({ path
   const client = database(path);
   const opened = session(sqlite(client));
   client.exec("CREATE TABLE somebody_elses (a)");
-  expect(await opened.peek()).toEqual({ kind: "unused" });
+  expect(await opened.peek()).toEqual({ kind: "blank" });
   expect(await opened.inspect("k")).toEqual({ lock: undefined, counter: 0n });
   expect(await opened.list({ prefix: "", cursor: undefined, pageSize: 10 })).toMatchObject({ keys: [] });
   await opened.checkHealth();
   expect(client.prepare("SELECT name FROM sqlite_master").all()).toEqual([{ name: "somebody_elses" }]);
   await rm(path);
-  expect(await opened.peek()).toEqual({ kind: "unused" });
+  expect(await opened.peek()).toEqual({ kind: "blank" });
   expect(existsSync(path)).toBe(false);
 });
 

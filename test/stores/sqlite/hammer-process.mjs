@@ -9,8 +9,7 @@ import { sqlite } from "../../../dist/backends/sqlite.js";
 const [, , path, forMs, synchronous] = process.argv;
 const client = new Database(path);
 const session = openSession(sqlite(client, { synchronous }), {
-  backends: 1,
-  quorum: 1,
+  list: { id: "single", servers: ["a"], durable: 0, quorum: 1 },
   maxValidityMs: 60_000,
   clockSkewMs: 1_000,
   quarantineMs: 1_000,

@@ -17,13 +17,12 @@ const released = await first.release();
 const second = await waiting;
 
 const session = openSession(backend, {
-  backends: 1,
-  quorum: 1,
+  list: { id: "single", servers: ["a"], durable: 1, quorum: 1 },
   maxValidityMs: 60_000,
   clockSkewMs: 1_000,
   quarantineMs: 62_000,
   tokenRetentionMs: 3_600_000,
-  restartGuard: "auto",
+  restartGuard: "on",
 });
 const listed = await session.list({ prefix: "report", cursor: undefined, pageSize: 10 });
 const { server } = await session.checkHealth();

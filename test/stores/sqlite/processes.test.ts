@@ -39,7 +39,11 @@ for (const synchronous of ["normal", "full"] as const) {
   }) => {
     const session = await ready(path, {
       synchronous,
-      deployment: { backends: 1, quorum: 1, maxValidityMs: 60_000, restartGuard: "off" },
+      deployment: {
+        list: { id: "single", servers: ["a"], durable: 0, quorum: 1 },
+        maxValidityMs: 60_000,
+        restartGuard: "off",
+      },
     });
     const all = await Promise.all(Array.from({ length: PROCESSES }, () => hammer(path, synchronous)));
     const tokens = all.flatMap((each) => each.tokens.map(BigInt));

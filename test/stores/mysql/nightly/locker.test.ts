@@ -69,7 +69,7 @@ await describeWithServers(MYSQL_SERVERS, "a locker over one server", (product) =
     const session = await ready(server);
     const before = await session.status();
     await pool(server).query("TRUNCATE quorum_lock");
-    expect((await acquire(session, "k")).kind).toBe("quarantined");
+    expect((await acquire(session, "k")).kind).toBe("blank");
     const truncated = await session.status();
     expect(truncated.identity.incarnation).not.toBe(before.identity.incarnation);
   });

@@ -98,9 +98,12 @@ function itKeepsLocks(setup: Setup): void {
 
 function itKeepsMetadata(setup: Setup): void {
   test("keeps a change of the metadata record", async ({ cutAfter }) => {
-    const { restarted } = await cutAfter(setup, (session) => session.updateMembership({ ballot: 7n }));
+    const { written, restarted } = await cutAfter(setup, async (session) => {
+      await session.quarantine();
+      return (await session.status()).identity.incarnation;
+    });
 
-    expect((await restarted.updateMembership({ ballot: 1n })).ballot).toBe(7n);
+    expect((await restarted.status()).identity.incarnation).toBe(written);
   });
 }
 

@@ -1,7 +1,7 @@
 /** What depends on a server's replies, on the other versions of Redis and on Valkey. */
 import { describe } from "vitest";
 import { describeBatches } from "../batch.cases.js";
-import { itSavesMemberships } from "../change-servers.cases.js";
+import { itSavesStamps } from "../change-servers.cases.js";
 import { describeDataLoss } from "../data-loss.cases.js";
 import { describeDurability } from "../durability.cases.js";
 import { describeMinimalAcl, describeRefusals } from "../faults.cases.js";
@@ -18,4 +18,4 @@ for (const name of ["redis-6", "redis-8", "valkey-8"] as const) {
 
 await describeDurability("valkey-8");
 
-describe("changeServers() on servers with snapshots", () => itSavesMemberships(["redis-8", "valkey-8"]));
+describe("changeServers() on servers with snapshots", () => itSavesStamps(["redis-8", "valkey-8"]));
