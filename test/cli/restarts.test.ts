@@ -8,36 +8,37 @@ import { STOCK_PERSISTENCE } from "../tools/servers/start-redis.js";
 import { waitUntil } from "../tools/servers/wait-until.js";
 import { backendsOf, test } from "./running-cli.js";
 
-const ADVICE = "if the servers are new, quorum-lock init skips the wait";
 const oneLine = (text: string): string => text.replace(/\s+/g, " ");
 
 await describeWithServer("redis-7", "servers that have just started", (server) => {
-  test.concurrent("make run and check advise waiting, and init ask first once a client waits", async ({
+  test.concurrent("make check fail, run advise waiting, and a late init change nothing", async ({
     cli,
     redises,
   }) => {
     const backends = backendsOf(await redises(3, { server, aclLines }));
     const run = ["run", ...backends, "--key", "k", "--wait", "0", "--", "true"];
     const before = cli(["check", ...backends]);
-    expect([await before.exited, before.stdout()]).toEqual([0, expect.stringContaining(ADVICE)]);
+    expect([await before.exited, oneLine(before.stdout())]).toEqual([
+      1,
+      expect.stringMatching(/all backends are blank, and may have lost locks.*run quorum-lock init/),
+    ]);
 
     const refused = cli(run);
     expect(await refused.exited).toBe(69);
+    expect(refused.lines().at(-1)).toMatch(
+      /may have lost locks.*quorum-lock init runs before their first lock/,
+    );
+
+    const init = cli(["init", ...backends]);
+    expect([await init.exited, oneLine(init.stdout())]).toEqual([
+      0,
+      expect.stringContaining("never shortens a quarantine"),
+    ]);
     const during = cli(["check", ...backends]);
-    expect(await during.exited).toBe(1);
-    for (const text of [refused.lines().at(-1) ?? "", during.stdout()].map(oneLine)) {
-      expect(text).toMatch(/wait \d+s for locking to start: .* may have lost locks in a recent restart/);
-      expect(text).toContain(ADVICE);
-      expect(text).not.toContain("change-servers");
-    }
-
-    const asked = cli(["init", ...backends]);
-    expect(await asked.exited).toBe(64);
-    expect(oneLine(asked.stderr())).toMatch(/wait \d+s .* a second client could get it.* needs confirmation/);
-
-    const init = cli(["init", "--yes", ...backends]);
-    expect([await init.exited, init.stderr()]).toEqual([0, ""]);
-    expect(await cli(run).exited).toBe(0);
+    expect([await during.exited, oneLine(during.stdout())]).toEqual([
+      1,
+      expect.stringContaining("0 of 3 voting"),
+    ]);
   });
 
   test.concurrent.for([
@@ -74,20 +75,17 @@ await describeWithServer("redis-7", "servers that have just started", (server) =
   test.concurrent.for([
     ["--max-validity", "", ["--max-validity", "5s"]],
     ["durable", "?durable=true", []],
-  ] as const)(
-    "get no metadata record from a check with the wrong %s",
-    async ([, query, options], { cli, redises }) => {
-      const servers = await redises(3, { server, aclLines });
-      await initServers(servers);
-      await servers[0]?.restart("lost");
+  ] as const)("get no stamp from a check with the wrong %s", async ([, query, options], { cli, redises }) => {
+    const servers = await redises(3, { server, aclLines });
+    await initServers(servers);
+    await servers[0]?.restart("lost");
 
-      await cli([
-        "check",
-        ...backendsOf(servers.slice(0, 1), query),
-        ...backendsOf(servers.slice(1)),
-        ...options,
-      ]).exited;
-      expect(await servers[0]?.cli("EXISTS", "ql:meta")).toBe(0);
-    },
-  );
+    await cli([
+      "check",
+      ...backendsOf(servers.slice(0, 1), query),
+      ...backendsOf(servers.slice(1)),
+      ...options,
+    ]).exited;
+    expect(await servers[0]?.cli("EXISTS", "ql:meta")).toBe(0);
+  });
 });

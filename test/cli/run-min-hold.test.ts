@@ -22,6 +22,15 @@ await describeWithServer("redis-7", "quorum-lock run --min-hold", (server) => {
     expect(await endOf(run())).toBe("0");
   });
 
+  test("waits out a quarantine, and then runs on one of three hosts", async ({ cli, redises }) => {
+    const started = await redises(3, { server });
+    // Otherwise slow hosts could find servers that have been up for long enough to need no quarantine.
+    for (const each of started) await each.cli("FLUSHALL");
+    const options = "--key report --min-hold 10m --max-validity 5s";
+    const runs = [0, 1, 2].map(() => cli(runArgs(started, options, ["echo", "ran"])));
+    expect((await Promise.all(runs.map(endOf))).sort()).toEqual(["0", "0", "0 ran"]);
+  });
+
   test("keeps the hold, and not only its TTL, if the host is killed", async ({ cli }) => {
     const options = "--key killed --ttl 3s --min-hold 10m";
     const first = cli(runArgs(servers, options, ["sh", "-c", "echo ran; exec sleep 60"]));
@@ -57,7 +66,7 @@ await describeWithServer("redis-7", "quorum-lock run --min-hold", (server) => {
       "--key",
       "k",
       "--min-hold",
-      "1m",
+      "4s",
       "--",
       "true",
     ]);

@@ -6,6 +6,7 @@ import { expect } from "vitest";
 import { DEPENDENCIES, linkPackages } from "../docs/package/installed.js";
 import { initServers } from "../tools/init-servers.js";
 import { describeWithServer } from "../tools/servers/needs.js";
+import { startTcpProxy } from "../tools/servers/tcp-proxy.js";
 import { backendsOf, MAIN, test, type RunningCli } from "./running-cli.js";
 
 await describeWithServer("redis-7", "quorum-lock run that is refused", (server) => {
@@ -36,13 +37,39 @@ await describeWithServer("redis-7", "quorum-lock run that is refused", (server) 
     expect(line).toMatch(/check the username and password$/);
   });
 
-  test.concurrent("explains that it lists too few members", async ({ cli, redises }) => {
+  test.concurrent("shows both lists and the remedy, as check does", async ({ cli, redises }) => {
     const servers = await redises(3, { server });
     await initServers(servers);
-    const run = cli(["run", ...backendsOf(servers.slice(0, 1)), "--key", "k", "--", "echo", "ran"]);
-    expect(await refusal(run, 64)).toMatch(
-      /the membership now has 3 backends and this client lists 1 of them, too few for a quorum: add the others/,
-    );
+    const one = backendsOf(servers.slice(0, 1));
+    const addresses = servers.map(({ port }) => `localhost:${port}/0/ql`);
+
+    const check = cli(["check", ...one]);
+    expect(await check.exited).toBe(1);
+    const line = await refusal(cli(["run", ...one, "--key", "k", "--", "echo", "ran"]), 64);
+    for (const text of [line, check.stdout().replace(/\s+/g, " ")]) {
+      expect(text).toContain(
+        `stamped for [${addresses.toSorted().join(", ")}], but this client lists [${addresses[0]}]`,
+      );
+      expect(text).toMatch(/Correct this client's list.*run quorum-lock change-servers/);
+    }
+  });
+
+  test.concurrent("prints the listId with which a host may use other names for the servers", async ({
+    cli,
+    redises,
+  }) => {
+    const servers = await redises(3, { server });
+    await initServers(servers);
+    const tunnels = await Promise.all(servers.map(({ port }) => startTcpProxy({ targetPort: port })));
+    try {
+      const backends = tunnels.flatMap(({ port }) => ["--backend", `redis://127.0.0.1:${port}`]);
+      const run = (...more: readonly string[]): RunningCli =>
+        cli(["run", ...backends, ...more, "--key", "k", "--", "true"]);
+      const [, listId = ""] = /set listId to "(\w+)"/.exec(await refusal(run(), 64)) ?? [];
+      expect(await run("--list-id", listId).exited).toBe(0);
+    } finally {
+      await Promise.all(tunnels.map((each) => each.close()));
+    }
   });
 
   test.concurrent("speaks through a unix socket", async ({ cli, redises, folder }) => {

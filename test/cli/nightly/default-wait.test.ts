@@ -10,7 +10,7 @@ await describeWithServer("redis-7", "quorum-lock run", (server) => {
     onTestFinished(() => servers[0]?.stop());
     // The default wait is 11 seconds, and the quarantine 16.
     const args = ["run", ...backendsOf(servers), "--ttl", "1s", "--max-validity", "14s"];
-    // The server has just started, so this is the startup wait.
+    // The server has just started, so its first lock waits too.
     expect(await cli([...args, "--key", "k", "--", "true"]).exited).toBe(0);
 
     await servers[0]?.restart("kept");
