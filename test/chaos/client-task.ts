@@ -24,6 +24,7 @@ export interface ClientTask {
   /** It begins with this many of the backends; undefined for all. */
   readonly named: number | undefined;
   readonly locker: {
+    readonly listId?: string;
     readonly quorum?: number;
     readonly maxValidityMs: number;
     readonly clockSkewMs?: number;

@@ -19,14 +19,14 @@ import { library } from "./library.js";
 import { RECIPES, recipesOf, type Recipe } from "./recipes.js";
 
 const WORKERS = 3;
-const HEARTBEAT_MS = 10;
+const TICK_MS = 10;
 const MIN_STALL_MS = 10;
 const PLANTED_DELAY_MS = 300;
 const MAX_LOOK_MS = 0.5;
 const MAX_LOOKS = 20;
 
 const task = JSON.parse(process.argv[2] ?? "{}") as ClientTask;
-/** The membership changes in this phase, and every attempt must get its lock. */
+/** The list of servers changes in this phase. */
 const isMoving = task.named !== undefined;
 const trueWall = Date.now;
 let wallOffsetMs = 0;
@@ -113,11 +113,11 @@ const guardClient = new Redis({ host: "127.0.0.1", port: task.resources.redisPor
 guardClient.on("error", () => undefined);
 
 /**
- * A planted fault. The delay is counted in heartbeats, so that stalls add to it rather than excuse it.
+ * A planted fault. The delay is counted in ticks, so that stalls add to it rather than excuse it.
  * Delaying the locker's timer would not do, because leases share that timer and restart it for one another.
  */
 async function callLate(listener: () => void): Promise<void> {
-  for (let ms = 0; ms < PLANTED_DELAY_MS; ms += HEARTBEAT_MS) await sleep(HEARTBEAT_MS);
+  for (let ms = 0; ms < PLANTED_DELAY_MS; ms += TICK_MS) await sleep(TICK_MS);
   if (!stopping) listener();
 }
 
@@ -133,30 +133,27 @@ function validityOf(lease: Lease): { readonly atMs: number; readonly validUntilM
   }
 }
 
-let beat = nowMs();
+let tickedMs = nowMs();
 setInterval(() => {
   const atMs = nowMs();
-  // A stall starts when the heartbeat is due. Otherwise, on a busy machine, stalls would cover the whole run.
-  const dueMs = beat + HEARTBEAT_MS;
+  // A stall starts when the tick is due. Otherwise, on a busy machine, stalls would cover the whole run.
+  const dueMs = tickedMs + TICK_MS;
   if (atMs - dueMs > MIN_STALL_MS) record({ kind: "stall", fromMs: dueMs, atMs });
-  beat = atMs;
-}, HEARTBEAT_MS).unref();
+  tickedMs = atMs;
+}, TICK_MS).unref();
 
 orders.write("ready\n");
-await Promise.all([
-  ...Array.from({ length: WORKERS }, (_, worker) => work(worker)),
-  ...(isMoving ? [] : [useRecipes()]),
-]);
+await Promise.all([...Array.from({ length: WORKERS }, () => work()), ...(isMoving ? [] : [useRecipes()])]);
 await Promise.race([locker.close(), sleep(2_000)]);
 for (const each of connected) each.close();
 guardClient.disconnect();
 orders.write("done\n");
 orders.end();
 
-async function work(worker: number): Promise<void> {
+async function work(): Promise<void> {
   const database = openDatabase();
   while (!stopping) {
-    await awaited(hold(database, keyOf(worker)));
+    await awaited(hold(database, task.keys[Math.floor(random() * task.keys.length)] ?? ""));
     await sleep(between(0, task.idleMs));
   }
   await database.end();
@@ -188,13 +185,6 @@ async function useRecipes(): Promise<void> {
     );
     await sleep(between(0, task.idleMs));
   }
-}
-
-/** Where the wait for a lock is judged, equally many want each key. */
-function keyOf(worker: number): string {
-  const { keys, index } = task;
-  const at = isMoving ? (index + worker) % keys.length : Math.floor(random() * keys.length);
-  return keys[at] ?? "";
 }
 
 async function hold(database: Database, key: string): Promise<void> {

@@ -182,8 +182,8 @@ async function restarted(
 }
 
 /**
- * With restart guard "auto", a backend may lose its data only while another one votes or knows the
- * deployment. The pause before it may be shorter than a quarantine: without a quorum nobody holds a lock.
+ * A backend may lose its data only while another one has its stamp, or they would all look new. The pause
+ * before it may be shorter than a quarantine: without a quorum nobody holds a lock.
  */
 async function emptied(
   stage: Stage,
@@ -191,8 +191,8 @@ async function emptied(
   times: { readonly downMs: number; readonly settleMs: number },
 ): Promise<number> {
   const others = stage.seats.filter((seat) => !seats.includes(seat));
-  const remembering = await Promise.all(others.map((seat) => seat.remembers()));
-  if (!remembering.some(Boolean)) {
+  const stamped = await Promise.all(others.map((seat) => seat.isStamped()));
+  if (!stamped.some(Boolean)) {
     await sleep(100);
     return 0;
   }

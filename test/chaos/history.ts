@@ -88,8 +88,6 @@ export interface ResourceLog {
 interface Judged {
   /** Otherwise violations of it are only counted. */
   readonly exclusion: boolean;
-  /** Every attempt gets its lock. */
-  readonly grants?: boolean;
 }
 
 /** One phase. */

@@ -65,10 +65,7 @@ async function run(options: ChaosOptions): Promise<number> {
           clients: options.clients,
           seed: options.seed + 10_000 * index,
           folder: own,
-          keys: Array.from(
-            { length: phase === MOVES ? options.clients : KEYS },
-            (_, key) => `phase-${index}-key-${key}`,
-          ),
+          keys: Array.from({ length: KEYS }, (_, key) => `phase-${index}-key-${key}`),
           faketime:
             phase.setsServerClocks && faketime !== undefined && !("missing" in faketime)
               ? faketime

@@ -1,7 +1,7 @@
 /**
- * Under load, the membership goes from one to three, to five and back to three, by the command. Each time all
- * clients are redeployed. With three or more members, servers are killed and restart empty, and clients are
- * stopped or killed.
+ * Under load, the list goes from one server to three, to five and back to three, by the command. After each
+ * change, the clients get the new list one by one. With three or more servers, some are killed and restart
+ * empty, and clients are stopped or killed.
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -22,12 +22,13 @@ interface How {
   readonly stopped: AbortSignal;
 }
 
-/** A server that restarts delays the next step by two quarantines, so losses are further apart. */
-const APART_MS = { min: 2_000, max: 25_000 };
+const APART_MS = { min: 1_000, max: 8_000 };
 const MAX_DOWN_MS = 800;
 const MAX_COMMAND_MS = 180_000;
 /** A command is ended after up to this time, and another one goes on. */
-const MAX_CUT_OFF_MS = 12_000;
+const MAX_CUT_OFF_MS = 1_500;
+/** Two quarantines or more, so that every list grants locks. */
+const SETTLE_MS = 10_000;
 
 export async function moveServers(
   stage: Stage,
@@ -43,18 +44,23 @@ export async function moveServers(
     record(what);
     counts[what] = (counts[what] ?? 0) + 1;
   };
-  const change = async (n: number, ...without: readonly string[]): Promise<void> => {
+  const change = async (n: number, removed: readonly number[] = []): Promise<void> => {
     if (stopped.aborted) return;
-    const args = commandOf(stage, n, without);
+    const args = commandOf(stage, n, removed);
     if (random() < 0.3) {
       count("command interrupted");
       await run(args, between(0, MAX_CUT_OFF_MS));
     }
-    await run(args, MAX_COMMAND_MS).catch(async (error: unknown) => {
-      const records = await Promise.all(stage.seats.map(({ server }) => metadataOf(server.port)));
-      throw new Error(`${messageOf(error)}\nThe servers have stored:\n${records.join("\n")}`);
-    });
+    // A server that dies meanwhile makes the command fail, and an operator then repeats it.
+    await run(args, MAX_COMMAND_MS)
+      .catch(() => inTurn(() => run(args, MAX_COMMAND_MS)))
+      .catch(async (error: unknown) => {
+        const records = await Promise.all(stage.seats.map(({ server }) => metadataOf(server.port)));
+        throw new Error(`${messageOf(error)}\nThe servers have stored:\n${records.join("\n")}`);
+      });
     count("servers changed");
+    await inTurn(() => stage.deploy(n));
+    await sleep(SETTLE_MS);
   };
   const moved = new AbortController();
   const nowAndThen = async (fault: () => Promise<void>): Promise<void> => {
@@ -63,17 +69,16 @@ export async function moveServers(
       if (!moved.signal.aborted) await fault();
     }
   };
-  /** A client is not deployed while it is stopped or replaced. */
+  /** No fault overlaps a rollout, or a command that is being repeated. */
   let turn: Promise<unknown> = Promise.resolve();
   const inTurn = <T>(work: () => Promise<T>): Promise<T> => {
     const done = turn.then(work);
     turn = done.catch(() => undefined);
     return done;
   };
-  const deploy = (named: number): Promise<void> => inTurn(() => stage.deploy(named));
   const faults = Promise.all([
     nowAndThen(async () => {
-      const lost = await loseOne(stage, between);
+      const lost = await inTurn(() => loseOne(stage, between));
       if (lost === undefined) return;
       record(`server ${lost}`);
       count("server killed, back empty");
@@ -81,15 +86,10 @@ export async function moveServers(
     nowAndThen(async () => count(await inTurn(() => disturb(stage, between)))),
   ]);
   try {
-    await deploy(3);
-    record("3 servers named");
+    await sleep(SETTLE_MS);
     await change(3);
-    await deploy(5);
-    record("5 servers named");
     await change(5);
-    await change(5, addressOf(stage, 3), addressOf(stage, 4));
-    await deploy(3);
-    await sleep(between(0, APART_MS.max));
+    await change(3, [3, 4]);
   } finally {
     moved.abort();
     await faults;
@@ -105,7 +105,7 @@ function addressOf({ seats }: Stage, index: number): string {
   return `127.0.0.1:${seats[index]?.server.port}`;
 }
 
-function commandOf(stage: Stage, n: number, without: readonly string[]): readonly string[] {
+function commandOf(stage: Stage, n: number, removed: readonly number[]): readonly string[] {
   const servers = Array.from({ length: n }, (_, i) => ["--backend", `redis://${addressOf(stage, i)}`]);
   const maxValidity = ["--max-validity", `${MOVING.ttlMs.max}ms`];
   return [
@@ -113,7 +113,7 @@ function commandOf(stage: Stage, n: number, without: readonly string[]): readonl
     "--yes",
     ...maxValidity,
     ...servers.flat(),
-    ...without.flatMap((name) => ["--without", name]),
+    ...removed.flatMap((i) => ["--remove", `redis://${addressOf(stage, i)}`]),
   ];
 }
 
@@ -131,12 +131,12 @@ async function run(args: readonly string[], forMs: number): Promise<void> {
     throw new Error(`quorum-lock ${args.join(" ")}: ended with ${code}:\n${said}`);
 }
 
-/** One of those that decide, while three or more of them vote. Resolves to its number. */
+/** One of the list's servers, while three or more have its stamp. Resolves to its number. */
 async function loseOne({ seats }: Stage, between: Between): Promise<number | undefined> {
-  const votes = await Promise.all(seats.map((seat) => seat.votes()));
-  const voting = seats.filter((_, i) => votes[i]);
-  const lost = voting[Math.floor(between(0, voting.length))];
-  if (voting.length < 3 || lost === undefined) return undefined;
+  const areStamped = await Promise.all(seats.map((seat) => seat.isStamped()));
+  const stamped = seats.filter((_, i) => areStamped[i]);
+  const lost = stamped[Math.floor(between(0, stamped.length))];
+  if (stamped.length < 3 || lost === undefined) return undefined;
   await lost.server.kill();
   await sleep(between(0, MAX_DOWN_MS));
   await lost.server.restart({ empty: true });

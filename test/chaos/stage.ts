@@ -1,7 +1,6 @@
 /** The setup for one phase: backends, client processes, and a proxy between each client and each backend. */
 import { openSession } from "../../src/core/store/session.js";
-import type { BackendSession, PeekReply } from "../../src/core/store/backend.js";
-import { parseMembership } from "../../src/core/protocol/membership.js";
+import type { BackendSession } from "../../src/core/store/backend.js";
 import type { Faketime } from "../../scripts/servers/faketime.mjs";
 import type * as Options from "../../src/core/options/locker.js";
 import { startTcpProxy, type TcpProxy } from "../tools/servers/tcp-proxy.js";
@@ -34,9 +33,8 @@ export interface Seat {
   readonly index: number;
   readonly kind: Kind;
   readonly server: ChaosServer;
-  /** Whether it votes or knows the deployment. False when it does not answer. */
-  remembers(): Promise<boolean>;
-  /** Whether the server is a voting member. */
+  /** Whether it has a stamp, and is not retired. False when it does not answer. */
+  isStamped(): Promise<boolean>;
   votes(): Promise<boolean>;
 }
 
@@ -60,12 +58,14 @@ export interface Stage {
 /** Short, so that many data losses fit into a run. A quarantine lasts slightly longer than this. */
 const MAX_VALIDITY_MS = 2_000;
 const CLOCK_SKEW_MS = 100;
+/** Each client reaches the servers through proxies of its own. */
+const LIST_ID = "chaos";
 const MAX_STATUS_MS = 500;
 const USUAL = { ttlMs: { min: 400, max: MAX_VALIDITY_MS }, holdMs: 35 };
 const LONG = { ttlMs: { min: MAX_VALIDITY_MS, max: MAX_VALIDITY_MS }, holdMs: 1_500 };
 const IDLE_MS = 30;
 const WAIT_MS = 5_000;
-/** For phases that change the membership. */
+/** For phases that change the list. */
 export const MOVING = {
   ttlMs: { min: 1_500, max: 3_000 },
   holdMs: 100,
@@ -160,10 +160,10 @@ async function seatsOf(
   const { deployment } = resolveOptions(options);
   return servers.map((server, index): Seat => {
     let session: BackendSession | undefined;
-    const peek = async (): Promise<PeekReply | undefined> => {
+    const ask = <T>(request: (session: BackendSession) => Promise<T>): Promise<T | undefined> => {
       session ??= openSession((connected[index] as Connected).backend, deployment);
       return Promise.race([
-        session.peek().catch(() => undefined),
+        request(session).catch(() => undefined),
         new Promise<undefined>((resolve) => setTimeout(resolve, MAX_STATUS_MS, undefined)),
       ]);
     };
@@ -171,15 +171,9 @@ async function seatsOf(
       index,
       kind: plan.kinds[index] as Kind,
       server,
-      async remembers() {
-        const seen = await peek();
-        return seen !== undefined && "identity" in seen && seen.identity.membership !== undefined;
-      },
-      async votes() {
-        const seen = await peek();
-        const set = seen?.kind === "in-service" ? parseMembership(seen.identity.membership ?? "") : undefined;
-        return set?.ids.includes(set.self) === true;
-      },
+      isStamped: async () =>
+        (await ask((each) => each.readStamp({ readOnly: true })))?.stamp?.isRetired === false,
+      votes: async () => (await ask((each) => each.peek()))?.kind === "in-service",
     };
   });
 }
@@ -204,7 +198,13 @@ async function linksOf(
 
 function lockerOf({ quorum, named }: StagePlan): ClientTask["locker"] {
   return named === undefined
-    ? { quorum, maxValidityMs: MAX_VALIDITY_MS, clockSkewMs: CLOCK_SKEW_MS, maxRetryDelayMs: 60 }
+    ? {
+        listId: LIST_ID,
+        quorum,
+        maxValidityMs: MAX_VALIDITY_MS,
+        clockSkewMs: CLOCK_SKEW_MS,
+        maxRetryDelayMs: 60,
+      }
     : { maxValidityMs: MOVING.ttlMs.max };
 }
 

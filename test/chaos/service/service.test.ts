@@ -2,19 +2,16 @@
  * A bad day for examples/sync-service.mjs. Each phase has its own servers and replicas, so `-t` can run it
  * alone.
  */
-import { execFile } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
-import { promisify } from "node:util";
 import mysql from "mysql2/promise";
 import { expect, onTestFinished, test } from "vitest";
 import { SYNCED } from "../../docs/examples/replica.js";
 import { QUORUM } from "../../docs/package/first-pages.js";
-import { root } from "../../docs/package/installed.js";
 import { figure } from "../../tools/kit.js";
 import { describeWithAllServers } from "../../tools/servers/needs.js";
 import { startServer, type RunningServer } from "../../tools/servers/start-server.js";
 import { createQueue, startThrottle } from "../../tools/servers/throttle.mjs";
-import { MINUTE_MS, startService, variablesOf, type Service } from "./service.js";
+import { MINUTE_MS, startService, type Service } from "./service.js";
 import { startAsDocumented } from "./start-as-documented.js";
 
 const UNAVAILABLE = "503 try-again";
@@ -139,34 +136,6 @@ await describeWithAllServers([...QUORUM, "postgres", "mariadb", "prometheus"], "
     await service.loseWebhooks(LOST_WEBHOOKS);
     await service.until("the sweep", async () => (await service.unswept()) < LOST_WEBHOOKS);
     await service.expectAllSyncedDuring(service.deploy(servers));
-
-    await service.expectRecovery();
-    expect(service.failedProbes).toEqual([]);
-  });
-
-  test("fails no request during the runbook's change from one server to three", async () => {
-    const servers = await startQuorum();
-    const [redis, ...added] = servers;
-    const service = await startService([redis]);
-    service.startProbes();
-    const command = (...args: string[]) =>
-      promisify(execFile)(process.execPath, [`${root}dist/bin/main.js`, ...args], {
-        env: variablesOf(servers),
-      });
-
-    async function prepare({ url }: RunningServer): Promise<void> {
-      const { stdout } = await command("quarantine", url.replace("://", ":"), "--yes");
-      const [, seconds] = /quarantined for ([\d.]+)s/.exec(stdout) ?? expect.fail(stdout);
-      await sleep(1_000 * Number(seconds));
-    }
-    await service.expectAllSyncedDuring(Promise.all(added.map(prepare)));
-    await service.expectAllSyncedDuring(service.deploy(servers));
-
-    // The new servers are now spares. The operator waits for a quiet time, in which no granted lock
-    // suppresses an alert.
-    await sleep(3 * MINUTE_MS);
-    expect(await service.alerts.active()).toEqual([]);
-    await service.expectAllSyncedDuring(command("change-servers", "--yes"));
 
     await service.expectRecovery();
     expect(service.failedProbes).toEqual([]);

@@ -21,7 +21,7 @@ const PROBE_INTERVAL_MS = 1_000;
 /** The only setting that isn't the default. It shortens each quarantine. */
 const MAX_VALIDITY_MS = 10_000;
 
-export function variablesOf(backends: Backends): NodeJS.ProcessEnv {
+function variablesOf(backends: Backends): NodeJS.ProcessEnv {
   return {
     QUORUM_LOCK_BACKENDS: backends.map(({ url }) => url).join(),
     QUORUM_LOCK_MAX_VALIDITY: `${MAX_VALIDITY_MS}ms`,
