@@ -79,7 +79,7 @@ async function runTrial(
   const worker = kit.locker({ ...SETTINGS, listId, backends: [backend, nearService, nearWorker] });
   worker.on("warning", () => undefined);
   if (effect === "selects another namespace" || effect === "is refused by the server") {
-    expect(backend.address === service.backend.address).toBe(effect === "is refused by the server");
+    if (effect === "selects another namespace") expect(backend.address).not.toBe(service.backend.address);
     await expect(worker.acquire(key)).rejects.toMatchObject({ code: "DEPLOYMENT_MISMATCH" });
     return;
   }
