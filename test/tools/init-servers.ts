@@ -18,7 +18,7 @@ export async function initServers(
   await initBackends({ ...config.options, ...settings }).finally(() => config.close());
 }
 
-/** Leaves backends alone that are all durable, or not all blank, so that their first lock is the test's own. */
+/** Leaves backends alone that are all durable, or not all blank. Their first lock is the test's own. */
 export async function initBackends(options: LockerOptions): Promise<void> {
   if (options.backends.every(({ capabilities }) => capabilities.durable)) return;
 

@@ -87,7 +87,7 @@ export function itIsSafeInTheMiddle(test: TestAPI<Kit>, store: Store): void {
     }
   });
 
-  const quarantine = async (session: BackendSession): Promise<void> => void (await session.quarantine());
+  const quarantine = (session: BackendSession): Promise<void> => session.quarantine();
 
   test("an acquire by another client is noticed", async ({ direct, behindProxy: { proxy, session } }) => {
     let theirs: string | undefined;

@@ -53,7 +53,7 @@ export async function describeProfile({ service, server, start, changesServers }
     });
 
     if (changesServers === false) return;
-    test.concurrent("is joined by a second one", async ({ after }) => {
+    test.concurrent("can be changed to a list of two", async ({ after }) => {
       const urls = [(await start(after)).url, (await start(after)).url];
       const lockerOn = (list: readonly string[]) =>
         openLocker({ env: { ...QUICK, QUORUM_LOCK_BACKENDS: list.join() } });

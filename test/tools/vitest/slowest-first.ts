@@ -11,7 +11,7 @@ const SLOW = [
   /\/properties\/(slow\/)?(?!replay|time-limit)[\w-]+\.test\.ts$/,
   /\/simulation\/slow\/worlds\.test\.ts$/,
   /\/(exhaustive|specification)\/[\w-]+\.test\.ts$/,
-  /\/exhaustive\/nightly\/membership\.test\.ts$/,
+  /\/exhaustive\/nightly\/stamps\.test\.ts$/,
 ];
 
 export class SlowestFirst extends BaseSequencer {
