@@ -6,12 +6,13 @@ import { describeWithAllServers, describeWithServer } from "../../tools/servers/
 import { textCall } from "../../tools/servers/text-call.js";
 import { expectPromptFirstLocks, lockerOn, MIXED, startAll } from "./kit.js";
 
+const DEFAULT_SETTINGS = {};
 const PAGE = "x".repeat(200_000);
 
 for (const names of [MIXED, ["postgres"], ["etcd-3.5"]] satisfies (readonly ServerName[])[]) {
   await describeWithAllServers(names, `new servers (${names.join(", ")})`, () => {
     test("grant the first locks of ten replicas without a wait", async ({ after, locker }) => {
-      await expectPromptFirstLocks(await startAll(names, after), { after, locker });
+      await expectPromptFirstLocks(await startAll(names, after), { after, locker }, DEFAULT_SETTINGS);
     });
   });
 }
@@ -28,7 +29,7 @@ await describeWithAllServers(MIXED, "a new mixed quorum", () => {
       );
     for (let i = 0; i < 60; i++) await addPage();
 
-    const client = await lockerOn([...others, cache], { after, locker });
+    const client = await lockerOn([...others, cache], { after, locker }, DEFAULT_SETTINGS);
     const first = client.locker.tryAcquire("job");
     const settled = new AbortController();
     void Promise.allSettled([first]).then(() => settled.abort());

@@ -8,6 +8,7 @@ import { startServer, type RunningServer } from "../../tools/servers/start-serve
 export const SETTINGS = { maxValidityMs: 6_000, clockSkewMs: 100 } as const;
 export const MIXED = ["redis-7", "etcd-3.5", "memcached-1.6.38"] as const;
 
+type Settings = Partial<typeof SETTINGS>;
 type Fixtures = Pick<Kit, "after" | "locker">;
 
 export async function startAll(
@@ -20,10 +21,14 @@ export async function startAll(
   return servers;
 }
 
-export async function lockerOn(servers: readonly { readonly url: string }[], { after, locker }: Fixtures) {
+export async function lockerOn(
+  servers: readonly { readonly url: string }[],
+  { after, locker }: Fixtures,
+  settings: Settings = SETTINGS,
+) {
   const config = await loadConfig({ file: false, env: {}, backends: servers.map(({ url }) => url) });
   after(() => config.close());
-  const opened = locker({ ...config.options, ...SETTINGS });
+  const opened = locker({ ...config.options, ...settings });
   const warnings: string[] = [];
   opened.on("warning", ({ code, message }) => warnings.push(`${code}: ${message}`));
   return { locker: opened, warnings };
@@ -33,8 +38,9 @@ export async function lockerOn(servers: readonly { readonly url: string }[], { a
 export async function expectPromptFirstLocks(
   servers: readonly RunningServer[],
   fixtures: Fixtures,
+  settings?: Settings,
 ): Promise<void> {
-  const replicas = await Promise.all(Array.from({ length: 10 }, () => lockerOn(servers, fixtures)));
+  const replicas = await Promise.all(Array.from({ length: 10 }, () => lockerOn(servers, fixtures, settings)));
   const leases = await Promise.all(replicas.map(({ locker }, i) => locker.tryAcquire(`job-${i}`)));
   expect(leases).not.toContain(undefined);
 }
