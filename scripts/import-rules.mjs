@@ -125,7 +125,7 @@ const RULES = [
     of: "testing/",
     may: [
       "core/errors/",
-      "core/protocol/(metadata|owner|time|token)",
+      "core/protocol/(metadata|owner|stamp|time|token)",
       "core/store/(batches|records|session|session-metadata)",
     ],
     types: [BACKEND, "core/store/store", "core/protocol/lock-record"],

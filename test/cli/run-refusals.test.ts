@@ -50,7 +50,7 @@ await describeWithServer("redis-7", "quorum-lock run that is refused", (server) 
       expect(text).toContain(
         `stamped for [${addresses.toSorted().join(", ")}], but this client lists [${addresses[0]}]`,
       );
-      expect(text).toMatch(/Correct this client's list.*run quorum-lock change-servers/);
+      expect(text).toMatch(/If this client's list is wrong, correct it.*run quorum-lock change-servers/);
     }
   });
 

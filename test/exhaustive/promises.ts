@@ -1,6 +1,6 @@
 /** What the stamp rules promise, as questions about one state. */
 import { expect, test } from "vitest";
-import { changeVerdict, isDone } from "../../src/core/protocol/list-change.js";
+import { changeVerdict } from "../../src/core/protocol/list-change.js";
 import {
   changedServers,
   listOf,
@@ -26,18 +26,20 @@ function needsOperator(world: World, bounds: Bounds): boolean {
   return seen.some(({ kind }) => kind === "blank") && (writes === "read-again" || writes.length === 0);
 }
 
+/** A removed server that is blank may need the operator's confirmation, once no stamp names it. */
 function cannotRepeatChange(world: World, bounds: Bounds): boolean {
   const servers = changedServers(world, bounds, []);
-  if (!world.hasChangeBegun || servers.every(isDone)) return false;
+  const removesBlank = servers.some(({ isRemoved, stamp }) => isRemoved && stamp === undefined);
+  if (!world.hasChangeBegun || removesBlank) return false;
   const next = listOf(bounds.changeTo ?? "", bounds);
   const { kind } = changeVerdict(servers, next, { othersAreStopped: false });
-  return kind !== "ready";
+  return kind !== "ready" && kind !== "unchanged";
 }
 
 const PROMISES = {
   "two holders": hasTwoHolders,
   "a restart needs an operator": needsOperator,
-  "an unfinished change can't be repeated": cannotRepeatChange,
+  "a change can't be repeated": cannotRepeatChange,
 };
 
 /** Registers one test for each of the bounds. A failure shows a shortest history that breaks a promise. */

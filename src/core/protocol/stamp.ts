@@ -22,7 +22,9 @@ export interface List {
   /** How many of the servers are durable. */
   readonly durable: number;
   readonly quorum: number;
-  /** A client with a smaller value would end a quarantine while another client's lost lock is still in use. */
+  /**
+   * A client with a smaller value would end a quarantine while another client's lost lock is still in use.
+   */
   readonly maxValidityMs: number;
 }
 

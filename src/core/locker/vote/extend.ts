@@ -3,7 +3,7 @@ import type { BackendSession, ExtendReply, Caller } from "../../store/backend.js
 import { voteWindowMs } from "../../protocol/deadlines.js";
 import { extensionVerdict, mayHeal, type ExtendVote } from "../../protocol/extension.js";
 import { after, elapsedMs, type Instant } from "../../protocol/time.js";
-import { BackendError, type VoteReport } from "../../errors/errors.js";
+import type { BackendError, VoteReport } from "../../errors/errors.js";
 import { duplicateFault, type Endpoint, type EndpointRequest } from "../endpoint/endpoint.js";
 import { voteReport } from "../endpoint/vote-report.js";
 import type { LockerCore } from "../core.js";

@@ -3,8 +3,8 @@
  * or a caller that gives up, so no safety rule depends on it.
  *
  * 1. **An attempt first asks only a quorum,** if `endpoint/hedging.ts` finds one that is near and healthy. It
- *    asks the deferred backends at once if it loses a vote, and a little later if it is still undecided. After
- *    a win, they only get a copy if the lock lasts.
+ *    asks the deferred backends at once if it loses a vote, and a little later if it is still undecided.
+ *    After a win, they only get a copy if the lock lasts.
  * 2. **A waiter's quorum includes every cheap wait queue, and no costly one.** On Redis, etcd and memcached,
  *    that keeps etcd out of a busy key's path. If there is no such quorum, the waiter asks all backends, and
  *    joins every queue. A queue that hadn't seen all tickets would give turns in another order: on three

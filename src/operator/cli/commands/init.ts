@@ -1,4 +1,6 @@
-/** `quorum-lock init`: stamps new servers without a quarantine, or with `--force`, without the missing ones. */
+/**
+ * `quorum-lock init`: stamps new servers without a quarantine, or with `--force`, without the missing ones.
+ */
 import type { BootstrapReport } from "../../../core/admin/bootstrap.js";
 import type { Arguments } from "../arguments.js";
 import { readCommonOptions } from "../common-options.js";

@@ -3,12 +3,12 @@ import { describe, expect, test } from "vitest";
 import type { LockHeldError, ReadWriteLock, WriteLease } from "../../../../src/index.js";
 import { createStage, startedClient, type Client, type Stage } from "../locker/stage.js";
 
-interface Endpoint extends Client {
+interface Participant extends Client {
   readonly lock: ReadWriteLock;
 }
 
-async function membership(stage: Stage, count: number): Promise<readonly Endpoint[]> {
-  const made: Endpoint[] = [];
+async function clientsOf(stage: Stage, count: number): Promise<readonly Participant[]> {
+  const made: Participant[] = [];
   for (let i = 0; i < count; i++) {
     const client = await startedClient(stage);
     for (const link of client.links) link.setDelay({ toMs: [1, 1], backMs: [1, 1] });
@@ -17,8 +17,8 @@ async function membership(stage: Stage, count: number): Promise<readonly Endpoin
   return made;
 }
 
-async function two(stage: Stage): Promise<readonly [Endpoint, Endpoint]> {
-  return (await membership(stage, 2)) as unknown as readonly [Endpoint, Endpoint];
+async function two(stage: Stage): Promise<readonly [Participant, Participant]> {
+  return (await clientsOf(stage, 2)) as unknown as readonly [Participant, Participant];
 }
 
 /** Who reads and writes, in the order of beginnings and ends. */
@@ -64,7 +64,7 @@ describe("a read/write lock", () => {
     // If all took several slots at once, a reader would be refused with seed 5.
     for (let seed = 1; seed <= 6; seed++) {
       const stage = createStage({ seed });
-      const clients = await membership(stage, 16);
+      const clients = await clientsOf(stage, 16);
       for (const { links } of clients) {
         for (const link of links) link.setDelay({ toMs: [0.2, 5], backMs: [0.2, 5] });
       }
@@ -134,7 +134,7 @@ describe("a read/write lock", () => {
     "with %i servers hung, lets a writer in about as soon as the current reads end, however long readers have kept coming",
     async (hung) => {
       const stage = createStage();
-      const clients = await membership(stage, 3);
+      const clients = await clientsOf(stage, 3);
       let isOver = false;
       const readers = clients.flatMap(({ lock }) =>
         [0, 1, 2].map(async (i) => {
@@ -183,7 +183,7 @@ describe("a read/write lock", () => {
 
   test("lets two writers wait for each other's readers without a deadlock", async () => {
     const stage = createStage();
-    const clients = await membership(stage, 6);
+    const clients = await clientsOf(stage, 6);
     const writes = clients.map(({ lock }) => lock.withWrite({ waitMs: 30_000 }, () => stage.time.sleep(5)));
     expect(await stage.lasting(Promise.all(writes))).toBeLessThan(6 * 40);
   });
@@ -218,7 +218,7 @@ describe("a read/write lock", () => {
 
   test("names the holder in a refusal, and not another one who waits", async () => {
     const stage = createStage();
-    const [a, b, c] = (await membership(stage, 3)) as [Endpoint, Endpoint, Endpoint];
+    const [a, b, c] = (await clientsOf(stage, 3)) as [Participant, Participant, Participant];
     const holding = a.lock.withRead(() => stage.time.sleep(30_000));
     await stage.time.advance(100);
     const first = b.lock.withWrite({ waitMs: 5_000 }, fail);

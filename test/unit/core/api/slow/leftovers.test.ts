@@ -351,8 +351,8 @@ async function lockedKeys(locker: Locker): Promise<readonly string[]> {
   return keys;
 }
 
-/** All leases share one timer of each, which stops the next time that it finds none. */
-const SHARED_TIMERS = ["core/locker/hold/renewer", "core/locker/query/heartbeat"];
+/** All leases share one timer, which stops the next time that it finds none. */
+const RENEWAL_TIMER = "core/locker/hold/renewer";
 /** Each endpoint has one, which stops the next time that it finds no request. */
 const EXIT_TIMER = "core/locker/endpoint/exit-delay";
 /** After an outage, this delivers the releases that the servers have missed. */
@@ -373,7 +373,7 @@ async function expectIdle(
   ).toEqual([]);
 
   const isExpected = (where: string, i: number, all: readonly string[]): boolean =>
-    (SHARED_TIMERS.includes(where) && all.indexOf(where) === i) ||
+    (where === RENEWAL_TIMER && all.indexOf(where) === i) ||
     where === EXIT_TIMER ||
     (hasOutage && where === RETRY_TIMER);
   expect(

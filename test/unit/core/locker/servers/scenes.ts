@@ -1,4 +1,6 @@
-/** Shared by the scenarios of stamps and of `change-servers`. Servers 0, 1, 2 and 3 are called A, B, C and D. */
+/**
+ * Shared by the scenarios of stamps and of `change-servers`. Servers 0, 1, 2 and 3 are called A, B, C and D.
+ */
 import { expect } from "vitest";
 import { BackendError, type Lease } from "../../../../../src/index.js";
 import type { Client, ClientOptions, Stage } from "../stage.js";
