@@ -11,6 +11,7 @@ import {
 } from "../../errors/errors.js";
 import { formatList, formatMs } from "../../errors/format.js";
 import { FORCE_INIT, INIT_FIRST } from "../../errors/remedies.js";
+import { isEnough } from "../../protocol/quorum.js";
 import type { LockerCore } from "../core.js";
 import type { LostAttempt } from "../vote/outcome.js";
 import { conditionOf, withConditions } from "../query/condition.js";
@@ -34,7 +35,9 @@ export function acquireError(
 ): QuorumLockError {
   const votes = withConditions(core, lost.votes);
   const data = { votes, retryAfterMs: freeInMs(lost.tally), ...tries };
-  switch (failureReason(lost.tally)) {
+  // A holder only needs a quorum, so this call may have had the remaining votes.
+  const isHeld = isEnough(core.quorum, votes, ({ vote }) => vote === "held");
+  switch (isHeld ? "held" : failureReason(lost.tally)) {
     case "held":
       return new LockHeldError(
         data,

@@ -16,6 +16,14 @@ test("a vote that stays split is reported as contention, not as a held lock", as
   expect((await stage.wait(tryWithDetails(locker, "job"))).acquired).toBe(true);
 });
 
+test("a lock on a bare quorum is reported as held, although the call gets the last vote", async () => {
+  const { stage, locker } = await startedStage();
+  for (const index of [0, 1])
+    await stage.session(index).acquire({ key: "job", owner: "holder", ttlMs: 60_000, proposal: 1n });
+  const refusal = await stage.wait(tryWithDetails(locker, "job"));
+  expect(refusal).toMatchObject({ reason: "held", error: { splitVote: false } });
+});
+
 interface RoundTrips {
   readonly nearMs: number;
   readonly farMs: number;
