@@ -7,6 +7,6 @@ await describeWithTlc("the specification", () => {
     const { passed, said } = await spec(["--quick"]);
     expect(passed, said).toBe(true);
     expect(said).toMatch(/^right {2}same answers: \d{4} answers, none differs/);
-    expect(said).toContain("right  stale lists: holds");
+    expect(said).toContain("right  a change: holds");
   });
 });

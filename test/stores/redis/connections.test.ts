@@ -62,6 +62,10 @@ await describeWithServer("redis-7", "a Sentinel group", () => {
           const connected = async (to: RunningRedis): Promise<boolean> =>
             (await connectionsOf(to, "lock")).length === 2;
           await eventually("both are connected", () => connected(master));
+          await eventually(
+            "the replica has the lock",
+            async () => (await replica.cli("EXISTS", "ql:{:k}:l")) === 1,
+          );
 
           await sentinel.cli("ACL", "SETUSER", "app", "resetpass", ">tuesday");
           Object.assign(users.options, { sentinelPassword: "tuesday" });
