@@ -50,6 +50,7 @@ function storeOn(
     name,
     clock,
     isInOrder,
+    isVolatile: !isDurable,
     dial: (link) => server.dial(link, { isInOrder }),
     ...(isDurable && { isStillWorking: (rival, stalled) => rival.isWorkingFor(stalled.client.sessionId) }),
     faultOf: (error) => notConnectedFault(name, error),

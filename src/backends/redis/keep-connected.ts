@@ -35,6 +35,7 @@ class KeptRedis extends KeptConnection<RedisLike> {
       faultOf: (error) => notConnected(name, error),
       connectTimeout: () => connectTimeoutOf(user),
       isInOrder: !user.isCluster,
+      isVolatile: true,
       // A server that has restarted must be noticed at once, because its quarantine only starts then.
       staysConnected: true,
       onOpen,
