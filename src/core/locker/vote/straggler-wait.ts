@@ -72,8 +72,10 @@ export class StragglerWait {
     if (isRefusalUnconfirmed(tally)) return true;
 
     // A caller whose wait is over retries after a split vote, but not if the lock is held. It can only
-    // distinguish the two by knowing whether it got any votes itself.
-    if (!this.#isWaitOver(now) || failureReason(tally) !== "held") return false;
+    // distinguish the two by knowing whether it got any votes itself. Likewise, a minimum hold only waits
+    // out a quarantine if the other servers show that nobody has the key.
+    const reason = failureReason(tally);
+    if (!this.#isWaitOver(now) || (reason !== "held" && reason !== "quarantined")) return false;
     const missing = this.#core.endpoints.filter(({ index }) => states[index] === "unanswered");
     return this.#waits(Math.max(...missing.map((endpoint) => endpoint.overdueInMs(now))));
   }

@@ -173,6 +173,7 @@ test("a job survives a short outage late in a quarantine", async () => {
 test("a job survives the quarantine of one server while another is down", async () => {
   const { stage, locker, links } = await setUp();
   wipe(stage, [0]);
+  links[1]?.setDelay({ toMs: [3, 3], backMs: [3, 3] });
   links[2]?.kill();
   const call = locker.tryWithLock("k", { minHoldMs: 5_000 }, () => "ran");
   expect(await stage.wait(call)).toMatchObject({ result: "ran" });
