@@ -6,7 +6,7 @@ import type { Arguments } from "../arguments.js";
 import { readCommonOptions } from "../common-options.js";
 import { confirm } from "../confirm.js";
 import { EXIT } from "../exit-codes.js";
-import { withOperatorLocker } from "../open-locker.js";
+import { withLocker, withOperatorLocker } from "../open-locker.js";
 import { wrapped } from "../output/layout.js";
 import { print } from "../output/terminal.js";
 
@@ -16,7 +16,9 @@ const RISK_OF_FORCING =
 
 export async function init(args: Arguments): Promise<number> {
   const force = args.has("force");
-  return withOperatorLocker(await readCommonOptions(args), async (locker, { deployment }) => {
+  // After --force, the missing backends and the quarantine would read as a failure.
+  const withBackends = force ? withLocker : withOperatorLocker;
+  return withBackends(await readCommonOptions(args), async (locker, { deployment }) => {
     if (force) await confirm("init", args, `${wrapped(RISK_OF_FORCING)}\nContinue without them?`);
     const report = await locker.admin.bootstrap({ force });
     print(
