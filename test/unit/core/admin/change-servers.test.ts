@@ -103,7 +103,7 @@ describe("a change", () => {
     await expect(change(stage, stage.client(to), options)).rejects.toMatchObject({ code: "ABORTED" });
 
     wipe(stage, [0]);
-    await change(stage, stage.client(to), { othersAreStopped: true });
+    await change(stage, stage.client(to), { othersAreStopped: true, force: true });
     await stage.wait(stage.client(to).locker.acquire("job", { waitMs: QUARANTINE_MS }));
     expect(lease.remainingMs, "two holders").toBe(0);
   });
@@ -206,7 +206,9 @@ describe("a change is refused, and changes no stamp,", () => {
     const options = { remove: removed(stage, remove, hung) };
     await expectRefusal(stage, () => change(stage, stage.client({ of }), options), TOO_FEW);
 
-    const confirmed = { ...options, othersAreStopped: true, force: true };
+    const stopped = { ...options, othersAreStopped: true };
+    await expectRefusal(stage, () => change(stage, stage.client({ of }), stopped), { option: "force" });
+    const confirmed = { ...stopped, force: true };
     expect(await change(stage, stage.client({ of }), confirmed)).toMatchObject({ isNeeded: true });
   });
 
