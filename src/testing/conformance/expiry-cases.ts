@@ -131,6 +131,8 @@ export async function tellsTimeLeft(
 
 interface Lasting {
   readonly ttlMs: number;
+  /** The part of `ttlMs` that only allows for the resolution of the backend's clock. Default 0. */
+  readonly resolutionMs?: number;
   readonly begin: () => Promise<unknown>;
   readonly gone: () => Promise<boolean>;
 }
@@ -138,7 +140,7 @@ interface Lasting {
 /** Fails if something certainly expired too early or too late. */
 export async function endsAfter(context: ConformanceContext, lasting: Lasting): Promise<void> {
   const { earlyByMs, lateByMs } = context.capabilities;
-  const earliest = lasting.ttlMs - earlyByMs - ROUNDING_MS;
+  const earliest = lasting.ttlMs - (lasting.resolutionMs ?? 0) - earlyByMs - ROUNDING_MS;
   const sentAt = context.nowMs();
   await lasting.begin();
   const begunAt = context.nowMs();
