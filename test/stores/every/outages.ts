@@ -74,7 +74,7 @@ export function itSurvivesOutages(test: TestAPI<Kit>, store: Store): void {
     for (const { key } of lost) expect((await session.inspect(key)).lock).toBeUndefined();
     const status = await session.status();
     if (!running.keepsData || store.distrustsRestarts) {
-      expect(status.kind).toBe("quarantined");
+      expect(status.kind).toBe(running.keepsData ? "quarantined" : "blank");
       return;
     }
     expect(status.identity.incarnation).toBe(before.identity.incarnation);

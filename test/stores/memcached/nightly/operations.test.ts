@@ -52,8 +52,8 @@ await describeWithServer(NAME, "memcached with the documented settings", () => {
 
     expect([...levels].slice(0, 2)).toEqual(["good", "problem"]);
     expect(await storageLevel(locker)).toBe("full");
-    // Held locks and the metadata record are in other size classes, which take a page each.
-    expect(keys / promised, `${keys} keys fit`).toBeGreaterThan(0.9);
+    // Our other records take a page of 1 MiB in four other size classes. One of them is the blank record.
+    expect(keys / promised, `${keys} keys fit`).toBeGreaterThan((MEMORY_MIB - 4) / MEMORY_MIB);
     expect(keys / promised, `${keys} keys fit`).toBeLessThan(1);
   }, 600_000);
 });
