@@ -130,6 +130,7 @@ export const STAMP_BUGS: readonly StampBug[] = [
         "writeStamp(core, each.endpoint, each.identity?.incarnation as string, retired(each, servers, next))",
         "each.identity?.incarnation",
       ),
+      edit(CHANGE_SERVERS, "await saveAll(core, servers, options, { areAllRetired: true });", ""),
     ],
     incident: "a change reaches only one server before it fails",
     harm: TWO_HOLDERS,

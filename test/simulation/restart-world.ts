@@ -556,7 +556,7 @@ class World {
   #startChange(next: readonly Server[], { remove = [], ...options }: ChangeOptions) {
     const host = this.newHost(next, options);
     const links = remove.map((server) => this.#link(server, host.system, options));
-    const done = host.locker.admin.changeServers({ remove: links });
+    const done = host.locker.admin.changeServers({ remove: links, force: true });
     return { operator: { ...host, links: [...host.links, ...links] }, done };
   }
 
