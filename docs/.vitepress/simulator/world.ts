@@ -85,7 +85,10 @@ export async function createWorld(scenario: Scenario): Promise<World> {
     quorum: without.includes("majority") ? 1 : majority(servers.length),
     restartGuard: without.includes("quarantine") ? ("off" as const) : DEFAULTS.restartGuard,
   };
-  const backends = servers.map(({ name, capabilities }) => ({ ...memory({ name }), capabilities }));
+  const backends = servers.map(({ name, capabilities }) => ({
+    ...memory({ name, newIncarnation: () => name }),
+    capabilities,
+  }));
   const deployment: Deployment = {
     list: resolveList(backends, { ...settings, listId: undefined }),
     restartGuard: settings.restartGuard,
