@@ -42,11 +42,12 @@ await describeWithAllServers([...QUORUM, "postgres"], "from a fresh clone,", () 
       ${servers}
       ${backends}
       quorum-lock check
+      node stale.mjs
       kill $!
       node stale.mjs
       quorum-lock check || true
     `);
-    expect(output).toMatch(/^STALE_TOKEN$.*ECONNREFUSED/ms);
+    expect(output).toMatch(/^STALE_TOKEN$.*^STALE_TOKEN$.*ECONNREFUSED/ms);
   });
 });
 
