@@ -58,7 +58,7 @@ DueRaises(a, s) ==
   /\ record' = [record EXCEPT ![s] = step.next] /\ raised' = raised \cup {<<a, s>>}
   /\ <<record', raised'>> # <<record, raised>> /\ UNCHANGED <<grants, token, got, before>>
 
-\* src/core/locker/vote/extend.ts extendEverywhere
+\* src/core/locker/vote/extend.ts extendLock
 Extend(a, s) ==
   LET step == ExtendKey(record[s], a, Extension(1, token[a], TRUE)) IN
   /\ "extensions" \in Happens /\ a \in Won /\ step.next # record[s] /\ record' = [record EXCEPT ![s] = step.next]

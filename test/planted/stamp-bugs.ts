@@ -58,7 +58,7 @@ export const STAMP_BUGS: readonly StampBug[] = [
     without: "a client that sees another stamp stops extending",
     edits: [
       edit(EXTEND, "if (core.servers.isRefused)", "if (false)"),
-      edit(EXTEND, "if (servers.isRefused)", "if (false)"),
+      edit(EXTEND, "core.servers.isRefused ?", "false ?"),
     ],
     incident: "a wrong list takes a restarted server, until an operator repairs it",
     harm: "a stopped client has extended its lease",

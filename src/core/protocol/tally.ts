@@ -182,7 +182,7 @@ function hasGranted(state: VoteState): boolean {
 }
 
 /** True for a backend that has done all that a win needs of it. */
-export function isConfirmed(state: VoteState | undefined): boolean {
+function isConfirmed(state: VoteState): boolean {
   return state === "known";
 }
 
@@ -194,14 +194,6 @@ export function mayConfirm(state: VoteState): boolean {
     state === "behind" ||
     state === "raising"
   );
-}
-
-/**
- * The backends that may hold this attempt's lock. That includes silent ones, which may still execute the
- * request.
- */
-export function toRelease(tally: Tally): readonly number[] {
-  return indexesOf(tally, (state) => state !== "held" && state !== "quarantined" && state !== "blank");
 }
 
 export type AcquireFailureReason = "held" | "contended" | "no-quorum" | "quarantined";

@@ -24,6 +24,10 @@ export function elapsedMs(from: Instant, to: Instant): number {
   return to - from;
 }
 
+export function earliest(a: Instant, b: Instant): Instant {
+  return a < b ? a : b;
+}
+
 export function latest(a: Instant, b: Instant): Instant {
   return a > b ? a : b;
 }

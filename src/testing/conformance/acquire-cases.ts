@@ -50,7 +50,7 @@ export const acquireCases: readonly ConformanceCase[] = casesOnStage([], {
     checkSame("the number of different fences", new Set(fences).size, fences.length);
     checkSame("the order of the fences", fences, sorted);
   },
-  async "a rejected acquire changes nothing"(stage, context) {
+  async "a rejected acquire leaves the lock as it is, even if it joins the wait queue"(stage, context) {
     // Two readings of a coarse clock can't be compared with each other, so this counts from the grant.
     await tellsTimeLeft(context, {
       ttlMs: stage.longMs,
@@ -58,8 +58,9 @@ export const acquireCases: readonly ConformanceCase[] = casesOnStage([], {
       begin: () => stage.grant(ALICE),
       left: async () => {
         const before = await stage.inspect();
-        for (const ttlMs of [stage.shortMs, 2 * stage.longMs]) {
-          checkSame("the reply", (await stage.acquire(BOB, { ttlMs })).kind, "held");
+        for (const ticket of [undefined, { id: "1", since: 1n, waitsMs: 2 * stage.longMs }]) {
+          for (const ttlMs of [2 * stage.longMs, stage.shortMs])
+            checkSame("the reply", (await stage.acquire(BOB, { ttlMs, ticket })).kind, "held");
         }
         await stage.shows({ owner: ALICE, fence: before.lock?.fence, counter: before.counter });
         return (await stage.inspect()).lock?.remainingMs ?? Number.NaN;

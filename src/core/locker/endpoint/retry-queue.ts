@@ -19,11 +19,20 @@ export interface Recipient {
 export interface Delivery {
   /** A later delivery with the same id replaces this one. */
   readonly id: string;
-  /** Until the delivery is acknowledged, a refusal of this key doesn't show that it has a holder. */
-  readonly blockedKey?: string | undefined;
+  /** What the request releases, if that is the lock of a failed attempt. */
+  readonly orphan?: Orphan | undefined;
   /** After this time the delivery is pointless, and is dropped. */
   readonly until: Instant;
   readonly request: (session: BackendSession) => Promise<unknown>;
+}
+
+/** The lock of a failed attempt, which may block its key until its release is acknowledged. */
+export interface Orphan {
+  readonly key: string;
+  /** When the attempt began. */
+  readonly sentAt: Instant;
+  /** Turns false if the backend's answer to the attempt shows that it has granted nothing. */
+  mayBeOn(endpoint: { readonly index: number }): boolean;
 }
 
 /** Beyond this number, the oldest delivery is dropped. That is safe, because its lock expires anyway. */
@@ -53,10 +62,11 @@ export class RetryQueue {
     return this.#deliveries.size === 0;
   }
 
-  blocks(key: string): boolean {
-    for (const { blockedKey, until } of this.#deliveries.values())
-      if (blockedKey === key && this.#system.now() < until) return true;
-    return false;
+  orphansOn(key: string): readonly Orphan[] {
+    const orphans: Orphan[] = [];
+    for (const { orphan, until } of this.#deliveries.values())
+      if (orphan?.key === key && this.#system.now() < until) orphans.push(orphan);
+    return orphans;
   }
 
   /**

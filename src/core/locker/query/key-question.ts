@@ -122,7 +122,7 @@ export class KeyQuestion {
 
         // A quorum has answered. The other backends may expose an orphan or confirm the token, unless they
         // are down.
-        const wait = { since: system.now(), deadlineMs: overdueInMs(), moreMs: overdueInMs };
+        const wait = { since: system.now(), deadlineMs: overdueInMs(), overtimeMs: overdueInMs };
         patience ??= new Deadline(system, wait, () => resolve(this.#verdict()));
       };
       for (const endpoint of endpoints) {

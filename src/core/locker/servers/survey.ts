@@ -146,18 +146,22 @@ function askAll<T>(
       deadline.cancel();
       resolve([...answers]);
     };
-    const moreMs = (): number =>
+    const overtimeMs = (): number =>
       closing.interrupted() || missing().every(mayLeaveOut) ? 0 : Math.min(POLL_MS, leftMs());
-    const deadline = new Deadline(system, { since, deadlineMs: POLL_MS, moreMs, purpose: "watch" }, () => {
-      if (leftMs() < 1) for (const each of missing()) each.timedOut(elapsedMs(since, system.now()), kind);
-      finish();
-    });
+    const deadline = new Deadline(
+      system,
+      { since, deadlineMs: POLL_MS, overtimeMs, purpose: "watch" },
+      () => {
+        if (leftMs() < 1) for (const each of missing()) each.timedOut(elapsedMs(since, system.now()), kind);
+        finish();
+      },
+    );
 
     const onAnswer = (answer: T | BackendError, endpoint: Endpoint): void => {
       answers[endpoints.indexOf(endpoint)] = answer;
       if (missing().length === 0 || isOtherStamp(answer)) finish();
     };
     for (const endpoint of endpoints)
-      endpoint.send({ kind, repeats: true, send, onReply: onAnswer, onFault: onAnswer });
+      endpoint.send({ kind, mayRepeat: () => true, send, onReply: onAnswer, onFault: onAnswer });
   });
 }

@@ -10,7 +10,6 @@ import {
   raiseSent,
   failureReason,
   startTally,
-  toRelease,
   verdict,
   type Tally,
   type Vote,
@@ -124,15 +123,6 @@ describe("giving up", () => {
     expect(verdict(tally, BEFORE)).toBe("lost");
     expect(countVote(tally, 3, granted(8n))).toBe(tally);
     expect(countRaise(tally, 0, "raised")).toBe(tally);
-  });
-});
-
-describe("what is released", () => {
-  test("is every backend that may have granted, including silent, failed and refused ones", () => {
-    let tally = roundOf(6, 4, granted(7n), held(), fault, quarantined(3));
-    expect(toRelease(tally)).toEqual([0, 2, 4, 5]);
-    tally = giveUp(tally);
-    expect(toRelease(tally)).toEqual([0, 2, 4, 5]);
   });
 });
 

@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 import { noop } from "../../../../../src/backends/noop.js";
 import { createLocker, type Lease, type LeaseLostError, type Locker } from "../../../../../src/index.js";
 import type { HeldLease } from "../../../../../src/core/locker/hold/held-lease.js";
-import { createStage, startedClient, startedStage, type Stage } from "../stage.js";
+import { createStage, startedClient, startedStage, wipe, type Stage } from "../stage.js";
 import { tryWithDetails } from "../../../../tools/try-with-details.js";
 
 /** When the signal aborted, in true time. Undefined until it does. */
@@ -157,19 +157,22 @@ describe("extend", () => {
     expect(links.map(({ calls }) => calls.extend)).toEqual([0, 0, 0]);
   });
 
-  test("runs one round at a time", async () => {
+  test.each([0, 10, 25])("runs one round at a time, if a third is requested after %i ms", async (thirdMs) => {
     const { stage, locker, links } = await startedStage();
-    const lease = await stage.wait(locker.acquire("key"));
+    const lease = await stage.wait(locker.acquire("key", { ttlMs: 10_000 }));
     for (const link of links) link.setDelay({ toMs: [10, 10], backMs: [10, 10] });
     const all = Promise.all([
-      lease.extend({ ttlMs: 2_000 }),
-      lease.extend({ ttlMs: 3_000 }),
-      lease.extend({ ttlMs: 4_000 }),
+      lease.extend(),
+      lease.extend(),
+      thirdMs === 0 ? lease.extend() : stage.time.sleep(thirdMs).then(() => lease.extend()),
     ]);
-    await stage.time.advance(1);
-    expect(links.map(({ calls }) => calls.extend)).toEqual([1, 1, 1]);
+
+    // Each round takes 20 ms.
+    for (const rounds of [1, 2, 3]) {
+      await stage.time.advance(rounds === 1 ? 15 : 20);
+      expect(links.map(({ calls }) => calls.extend)).toEqual([rounds, rounds, rounds]);
+    }
     await stage.wait(all);
-    expect(links.map(({ calls }) => calls.extend)).toEqual([3, 3, 3]);
   });
 
   test("does not restore a lock that was force-released on one backend, and continues with the others", async () => {
@@ -240,6 +243,23 @@ describe("a lease", () => {
     expect(await stage.lasting(second.release())).toBe(500);
     expect(await second.release()).toBe("unknown");
   });
+
+  test.each(["before", "after"])(
+    "isn't called lost if one backend restarts, and a rival leaves another one %s a renewal",
+    async (when) => {
+      const { stage, locker, events } = await startedStage();
+      const [session, owner] = [stage.session(2), "r".repeat(22)];
+      await session.acquire({ key: "key", owner, ttlMs: 10_000, proposal: 1n });
+      const lease = await stage.wait(locker.acquire("key", { ttlMs: 10_000 }));
+      if (when === "after") await stage.wait(lease.extend());
+      await stage.time.advance(50);
+      await session.release("key", owner);
+      wipe(stage, [1]);
+
+      expect(await stage.wait(lease.release())).toBe("released");
+      expect(events("warning")).toEqual([]);
+    },
+  );
 
   test.each([-1, Number.NaN, "soon" as unknown as number])("rejects assertHeld(%s)", async (forMs) => {
     const { stage, locker } = await startedStage();

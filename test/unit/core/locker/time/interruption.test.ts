@@ -65,11 +65,11 @@ test("a sleep that was interrupted before it began takes no time", async () => {
 
 test("a deadline that is cancelled while it asks for more time never fires", async () => {
   const { time, process } = started(100);
-  const moreMs = (): number => (deadline.cancel(), 0);
+  const overtimeMs = (): number => (deadline.cancel(), 0);
   let hasFired = false;
   const deadline = new Deadline(
     process,
-    { since: process.now(), deadlineMs: 100, moreMs },
+    { since: process.now(), deadlineMs: 100, overtimeMs },
     () => (hasFired = true),
   );
   await time.advance(500);

@@ -385,3 +385,25 @@ test("the locks of an aborted call don't pass for a holder's", async () => {
   expect(await stage.wait(locker.tryAcquire("key"))).toBeDefined();
   await stage.wait(aborted);
 });
+
+test.each([30, 100, 1_000])(
+  "a held key is reported as held beside calls that are aborted after %i ms",
+  async (abortMs) => {
+    const stage = createStage();
+    const holder = await startedClient(stage);
+    const { locker, links } = await startedClient(stage, { ttlMs: 10_000 });
+    await stage.wait(holder.locker.acquire("key", { keepAlive: true }));
+    for (const link of links) link.setDelay({ toMs: [34, 36], backMs: [34, 36] });
+
+    const tries: Promise<number>[] = [];
+    for (let ms = 0; ms < 4_000; ms += 25) {
+      const abort = new AbortController();
+      void stage.time.sleep(abortMs).then(() => abort.abort());
+      locker.acquire("key", { signal: abort.signal }).catch(() => undefined);
+      const calledAt = stage.time.trueMs();
+      if (ms % 200 === 0) tries.push(locker.tryAcquire("key").then(() => stage.time.trueMs() - calledAt));
+      await stage.time.advance(25);
+    }
+    expect(Math.max(...(await stage.wait(Promise.all(tries))))).toBeLessThan(500);
+  },
+);
