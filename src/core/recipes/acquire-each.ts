@@ -130,7 +130,9 @@ class Acquisition {
    * Where turns are slow to come, the wait would be over before the call had given all of its rounds away.
    */
   #mayGiveWay(rounds: number): boolean {
-    const { limitMs } = this.#wait;
+    // A signal may end the call long before its wait is over.
+    const abortMs = this.#options.signal && this.#context.core.abortForecast.ageMs();
+    const limitMs = Math.min(this.#wait.limitMs, abortMs ?? Infinity);
     // The more keys a call would keep idle, the later it insists: after a third of its wait for two keys,
     // and after two thirds for five.
     const share = (this.#keys.length - 1) / (this.#keys.length + 1);

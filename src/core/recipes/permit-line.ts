@@ -38,6 +38,7 @@ const LINE = {
  * them all.
  */
 const GATE_TRIES = 2;
+/** How long a quorum takes to wake the line and grant its request. */
 const ANSWER_ROUND_TRIPS = 3;
 
 /** What a line needs from its `PermitSearch`. */
@@ -93,7 +94,7 @@ export class PermitLine {
     outsideCaller(() => this.#add(waiter));
 
     // A very short wait would be over before the requests that are on their way have been answered.
-    await sleep(core.system, this.#answerMs(), over);
+    await sleep(core.system, ANSWER_ROUND_TRIPS * core.servers.quorumLatencyMs(), over);
     while (!over.interrupted() && wait.leftMs() > 0) await sleep(core.system, wait.leftMs(), over);
     this.#remove(waiter);
 
@@ -110,13 +111,6 @@ export class PermitLine {
           : waiter.gateTurn;
       if (ending !== undefined) await awaitBriefly(core, options.ttlMs, ending);
     }
-  }
-
-  /** How long a quorum takes to wake the line and grant its request. */
-  #answerMs(): number {
-    const { endpoints, quorum } = this.#permits.context.core;
-    const latenciesMs = endpoints.map(({ usualLatencyMs }) => usualLatencyMs).sort((a, b) => a - b);
-    return ANSWER_ROUND_TRIPS * (latenciesMs[quorum - 1] ?? 0);
   }
 
   #add(waiter: Waiter): void {

@@ -49,6 +49,12 @@ export class Servers implements EndpointObserver, Surveyor {
     return isEnough(this.#parts.quorum, this.endpoints, counts);
   }
 
+  /** How long a quorum usually takes to answer a request. */
+  quorumLatencyMs(): number {
+    const latenciesMs = this.endpoints.map(({ usualLatencyMs }) => usualLatencyMs).sort((a, b) => a - b);
+    return latenciesMs[this.#parts.quorum - 1] ?? 0;
+  }
+
   /**
    * True while any server has another stamp. This client then stamps, locks and extends nothing, although its
    * other servers may be a quorum. Suppose A and B have restarted, and a client that lists A, B and D has

@@ -5,12 +5,12 @@
  */
 import { backoffMs, ticketMs } from "../../protocol/backoff.js";
 import { failureReason } from "../../protocol/tally.js";
-import { elapsedMs, instant, type Instant } from "../../protocol/time.js";
+import { after, elapsedMs, instant, type Instant } from "../../protocol/time.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
 import { sleep } from "../time/interruption.js";
 import type { Approach, FanOutRequest, QueueTrouble } from "../vote/fan-out.js";
 import { isRefusal, type AttemptOutcome, type LostAttempt, type WonAttempt } from "../vote/outcome.js";
-import { waitLeftMs, type Call } from "./call.js";
+import { isAborted, waitLeftMs, type Call } from "./call.js";
 import { HolderAge } from "./holder-age.js";
 import type { LocalWaiter } from "./local-queue.js";
 import type { QueuedWait } from "./wait-queue.js";
@@ -20,6 +20,14 @@ const MAX_HEED_MS = 250;
 /** A short wait must leave time to go around the cheap queues. */
 const HEED_FRACTION = 1 / 4;
 
+/**
+ * How long a call needs to get its lock: once it has a ticket, and once it is first in this locker. With
+ * two thirds of these values, thirty hosts got a fifth fewer locks in `busy-key-signals.test.ts`.
+ */
+const NEEDED_ROUND_TRIPS = { toWin: 6, toQueue: 12 };
+/** Even on very distant servers, a call keeps its place for this part of its expected life. */
+const MIN_LIFE_FRACTION = 1 / 4;
+
 /** Call `leave` exactly once. */
 export class Waiter {
   readonly #call: Call;
@@ -27,7 +35,7 @@ export class Waiter {
   #local: LocalWaiter | undefined;
   /** Undefined until the call has a ticket. */
   #queued: QueuedWait | undefined;
-  /** The time by which the queues order the call. */
+  /** The time by which the queues order the call: its start, unless it has stepped back. */
   #since: Instant;
   #queueTrouble: QueueTrouble = "none";
   #holderAge: HolderAge | undefined;
@@ -51,6 +59,7 @@ export class Waiter {
    */
   async awaitTurn(): Promise<void> {
     await this.#local?.turn(waitLeftMs(this.#call), this.#call.interruption);
+    if (this.#untilTooLateMs(NEEDED_ROUND_TRIPS.toQueue) === 0) await this.#stepBack();
   }
 
   /** If the key is probably held, the first attempt already brings a ticket. */
@@ -99,6 +108,7 @@ export class Waiter {
     if (isRefusal(lost) && this.#takeTicket()) return;
     if (failureReason(lost.tally) !== "no-quorum") await this.#sleep(lost, 0);
     else await this.#call.context.attemptQueue.paceRetry((atLeastMs) => this.#sleep(lost, atLeastMs));
+    if (isRefusal(lost) && this.#untilTooLateMs(NEEDED_ROUND_TRIPS.toWin) === 0) await this.#stepBack();
   }
 
   /**
@@ -126,7 +136,11 @@ export class Waiter {
     };
     const wantedMs = backoffMs(resolved.retry, lost.tally, state, system.random());
     const atMostMs = queued === undefined ? Infinity : this.#recordQueueTrouble(lost.queueTrouble);
-    const delayMs = Math.min(Math.max(Math.min(wantedMs, atMostMs), atLeastMs), waitLeftMs(this.#call));
+    const delayMs = Math.min(
+      Math.max(Math.min(wantedMs, atMostMs), atLeastMs),
+      waitLeftMs(this.#call),
+      isRefusal(lost) ? this.#untilTooLateMs(NEEDED_ROUND_TRIPS.toWin) : Infinity,
+    );
 
     if (queued === undefined) return sleep(system, delayMs, interruption);
     return queued.sleep(delayMs, interruption, lost);
@@ -151,6 +165,43 @@ export class Waiter {
     return isNew ? 0 : Infinity;
   }
 
+  // Stepping back; see `time/abort-forecast.ts`
+
+  /**
+   * The time until the call has fewer than `roundTrips` left before it will probably be aborted. Infinity if
+   * it has outlasted the forecast, or has stepped back already.
+   */
+  #untilTooLateMs(roundTrips: number): number {
+    const { core, wait } = this.#call;
+    const abortMs = this.#hasOwnSignal() ? core.abortForecast.ageMs() : undefined;
+    if (abortMs === undefined || this.#since !== wait.ofCall.startedAt || waitLeftMs(this.#call) === 0)
+      return Infinity;
+
+    const [ageMs, roundTripMs] = [wait.ofCall.waitedMs(), core.servers.quorumLatencyMs()];
+    if (ageMs > abortMs + roundTripMs) return Infinity;
+    const tooLateMs = Math.max(abortMs - roundTrips * roundTripMs, MIN_LIFE_FRACTION * abortMs);
+    return Math.max(0, Math.floor(tooLateMs - ageMs));
+  }
+
+  /**
+   * Queues again, as if the call would only begin at the time of its expected abort. If nobody else is
+   * waiting, it is still first.
+   */
+  async #stepBack(): Promise<void> {
+    const { context, core, key, interruption } = this.#call;
+    if (interruption.interrupted()) return;
+    this.#leaveQueues();
+    this.#since = after(this.#since, core.abortForecast.ageMs() ?? 0);
+    this.#local = context.localQueue.enter(key, this.#since);
+    await this.#local.turn(waitLeftMs(this.#call), interruption);
+  }
+
+  /** A semaphore's requests outlive its calls, and their signal is only the semaphore's way to end them. */
+  #hasOwnSignal(): boolean {
+    const { signal, caller } = this.#call.options;
+    return signal !== undefined && caller !== "permitLine";
+  }
+
   // Ending
 
   onWin(grant: WonAttempt): void {
@@ -162,6 +213,8 @@ export class Waiter {
   }
 
   leave(): void {
+    const { core, wait } = this.#call;
+    if (isAborted(this.#call) && this.#hasOwnSignal()) core.abortForecast.onAbort(wait.ofCall.waitedMs());
     this.#leaveQueues();
   }
 

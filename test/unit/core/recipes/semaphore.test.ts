@@ -222,7 +222,7 @@ describe("a semaphore", () => {
       clockBounds: resolved.clockBounds,
       endpoints: [],
       closing: NEVER,
-      servers: { areEnough: () => false },
+      servers: { areEnough: () => false, quorumLatencyMs: () => 0 },
       drain: new Drain(NEVER, NEVER),
       fairnessPause: new FairnessPause(system, () => false),
     };
