@@ -10,7 +10,7 @@ import { BackendError } from "../errors/errors.js";
 import type { ResolvedList } from "../options/calls.js";
 import { awaitConnections } from "../locker/query/await-connections.js";
 import { keysOn, portionsOf, queryStatusOf, type Answer } from "../locker/query/query.js";
-import type { QuestionQueue } from "../locker/query/question-queue.js";
+import type { ReadQueue } from "../locker/query/read-queue.js";
 import { inspectKeys, type KeyReport } from "./inspect.js";
 import type { Endpoint } from "../locker/endpoint/endpoint.js";
 
@@ -65,7 +65,7 @@ interface Listed {
 /** Sends no requests until it is iterated. The iteration rejects with `CLOSED` or `ABORTED`. @internal */
 export function listKeys(
   core: LockerCore,
-  queue: QuestionQueue,
+  queue: ReadQueue,
   { prefix, limit, signal }: ResolvedList,
 ): KeyListing {
   const { endpoints, quorum } = core;

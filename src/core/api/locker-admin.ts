@@ -22,18 +22,18 @@ import {
   type QuarantineReport,
 } from "../admin/repair.js";
 import { checkKey } from "../options/keys.js";
-import type { QuestionQueue } from "../locker/query/question-queue.js";
-import { resolveList, resolveQuestion, type ListOptions, type AbortOptions } from "../options/calls.js";
+import type { ReadQueue } from "../locker/query/read-queue.js";
+import { resolveList, resolveRead, type ListOptions, type AbortOptions } from "../options/calls.js";
 import { checkToken } from "../options/checks.js";
 import type { LockerCore } from "../locker/core.js";
 
 export class LockerAdmin implements Admin {
   readonly #core: LockerCore;
-  readonly #questions: QuestionQueue;
+  readonly #reads: ReadQueue;
 
-  constructor(core: LockerCore, questions: QuestionQueue) {
+  constructor(core: LockerCore, reads: ReadQueue) {
     this.#core = core;
-    this.#questions = questions;
+    this.#reads = reads;
   }
 
   async bootstrap(options?: BootstrapOptions): Promise<BootstrapReport> {
@@ -41,12 +41,12 @@ export class LockerAdmin implements Admin {
   }
 
   async inspect(key: string, options: AbortOptions = {}): Promise<LockReport> {
-    const asker = { key: checkKey(key), signal: resolveQuestion("inspect", options) };
-    return inspectLock(this.#core, this.#questions, asker);
+    const call = { key: checkKey(key), signal: resolveRead("inspect", options) };
+    return inspectLock(this.#core, this.#reads, call);
   }
 
   list(options: ListOptions = {}): KeyListing {
-    return listKeys(this.#core, this.#questions, resolveList(options));
+    return listKeys(this.#core, this.#reads, resolveList(options));
   }
 
   async forceRelease(key: string): Promise<ForceReleaseReport> {

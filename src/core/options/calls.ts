@@ -254,11 +254,11 @@ export function resolveReadiness(options: ReadinessOptions): number {
   return checkInteger("timeoutMs", timeoutMs, { min: 1, max: LIMITS.maxTimeoutMs });
 }
 
-const QUESTION_OPTIONS = optionNames<AbortOptions>({ signal: true });
+const READ_OPTIONS = optionNames<AbortOptions>({ signal: true });
 
-/** Checks the options of one question, and returns its `signal`. Throws `INVALID_OPTION`. */
-export function resolveQuestion(call: string, options: AbortOptions): AbortSignal | undefined {
-  rejectUnknownOptions(options, QUESTION_OPTIONS, `the ${call} options`);
+/** Checks the options of one read, and returns its `signal`. Throws `INVALID_OPTION`. */
+export function resolveRead(call: string, options: AbortOptions): AbortSignal | undefined {
+  rejectUnknownOptions(options, READ_OPTIONS, `the ${call} options`);
   return checkSignal(options.signal);
 }
 

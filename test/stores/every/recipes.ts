@@ -7,7 +7,7 @@ import { loadConfig } from "../../../src/config/index.js";
 import { createLocker } from "../../../src/index.js";
 import { detachCases } from "./detach.cases.js";
 import { killedHolderCases } from "./killed-holder.cases.js";
-import { questionCases } from "./question.cases.js";
+import { readCases } from "./read.cases.js";
 import type { Holder, Hosts, RecipeCase } from "./recipe-case.js";
 import { severalKeysCases } from "./several-keys.cases.js";
 import { sharingCases } from "./sharing.cases.js";
@@ -19,7 +19,7 @@ const CASES: readonly RecipeCase[] = [
   ...sharingCases,
   ...killedHolderCases,
   ...detachCases,
-  ...questionCases,
+  ...readCases,
 ];
 
 const HOLDING = fileURLToPath(new URL("holding.mjs", import.meta.url));

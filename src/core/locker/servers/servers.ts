@@ -122,7 +122,7 @@ export class Servers implements EndpointObserver, Surveyor {
 
     this.hasStarted ||= endpoint.blank === undefined && endpoint.quarantine === undefined;
     if (this.hasStarted) this.#reports.onReply(endpoint, reply);
-    // A question changes nothing, and a survey that its own replies started again would never end.
+    // A read changes nothing, and a survey that its own replies started again would never end.
     if (reply.kind === "blank" && request !== "read") void this.survey();
   }
 

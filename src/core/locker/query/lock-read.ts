@@ -1,6 +1,6 @@
 /**
- * Implements `isLocked` and `getHolder`: reads one key on all backends, and answers as soon as the replies
- * allow.
+ * Implements `isLocked` and `getHolder`: reads one key on all backends, and returns as soon as the replies
+ * are conclusive.
  */
 import type { Holder } from "../../errors/errors.js";
 import { lockVerdict, type LockVerdict } from "../../protocol/lock-verdict.js";
@@ -11,8 +11,8 @@ import type { LockerCore } from "../core.js";
 import { Deadline } from "../time/deadline.js";
 import { either, sleep, throwIfInterrupted, within, type Interruption } from "../time/interruption.js";
 import { grantedAt } from "./holders.js";
-import { questionError } from "./question-error.js";
-import type { Asker, QuestionQueue } from "./question-queue.js";
+import { readError } from "./read-error.js";
+import type { ReadCall, ReadQueue } from "./read-queue.js";
 import { asCounted } from "./query.js";
 import { sightingsOf, type Reading } from "./read-keys.js";
 
@@ -35,20 +35,20 @@ export interface LockHolder extends Pick<Holder, "heldSince"> {
 /** Long enough for another client to finish the stamps that it is writing. */
 const FIRST_USE_MS = 250;
 
-export class KeyQuestion {
+export class LockRead {
   readonly #core: LockerCore;
-  readonly #queue: QuestionQueue;
-  readonly #asker: Asker;
+  readonly #queue: ReadQueue;
+  readonly #call: ReadCall;
   readonly #interruption: Interruption;
   readonly #startedAt: Instant;
   /** The latest round's reply from each endpoint, if it has arrived. */
   #readings: readonly (Reading | undefined)[] = [];
 
-  constructor(core: LockerCore, queue: QuestionQueue, asker: Asker) {
+  constructor(core: LockerCore, queue: ReadQueue, call: ReadCall) {
     this.#core = core;
     this.#queue = queue;
-    this.#asker = asker;
-    this.#interruption = either(core.closing, asker.signal);
+    this.#call = call;
+    this.#interruption = either(core.closing, call.signal);
     this.#startedAt = core.system.now();
   }
 
@@ -80,10 +80,10 @@ export class KeyQuestion {
 
   async #decide(): Promise<LockVerdict> {
     const { servers, system } = this.#core;
-    let verdict = await this.#ask();
+    let verdict = await this.#readAll();
     if (verdict.kind === "unknown" && this.#statuses().some((each) => each?.kind === "blank")) {
       await sleep(system, FIRST_USE_MS, this.#interruption);
-      verdict = await this.#ask();
+      verdict = await this.#readAll();
     }
 
     // Clients with another list may hold the key elsewhere.
@@ -93,17 +93,17 @@ export class KeyQuestion {
   }
 
   /** One round of requests. Rejects with `CLOSED` or `ABORTED`. */
-  async #ask(): Promise<LockVerdict> {
+  async #readAll(): Promise<LockVerdict> {
     const { endpoints, closing, system } = this.#core;
-    const { key, signal } = this.#asker;
+    const { key, signal } = this.#call;
     throwIfInterrupted(closing, key, signal);
 
     const readings = endpoints.map((): Reading | undefined => undefined);
     this.#readings = readings;
     let isOver = false;
-    let patience: Deadline | undefined;
+    let grace: Deadline | undefined;
     const caller = { hasGivenUp: () => isOver };
-    // An endpoint that is still connecting owes no reply, so it would never be overdue.
+    // An endpoint that is still connecting has no request in flight, so it would never be overdue.
     const overdueInMs = (): number =>
       Math.max(
         0,
@@ -123,7 +123,7 @@ export class KeyQuestion {
         // A quorum has answered. The other backends may expose an orphan or confirm the token, unless they
         // are down.
         const wait = { since: system.now(), deadlineMs: overdueInMs(), overtimeMs: overdueInMs };
-        patience ??= new Deadline(system, wait, () => resolve(this.#verdict()));
+        grace ??= new Deadline(system, wait, () => resolve(this.#verdict()));
       };
       for (const endpoint of endpoints) {
         const reading = this.#queue.read(endpoint, key, caller);
@@ -137,14 +137,14 @@ export class KeyQuestion {
       return await decided;
     } finally {
       isOver = true;
-      patience?.cancel();
+      grace?.cancel();
     }
   }
 
   #verdict(): LockVerdict {
     const { servers, quorum } = this.#core;
     const seen = sightingsOf(this.#counted());
-    // A question stamps nothing, but no key is held on servers that the first lock would use at once.
+    // A read never stamps new servers, so they stay blank until the first lock. No key can be held on them.
     const areNew = servers.lookNew(this.#statuses()) && seen.every(({ kind }) => kind === "free");
     return areNew ? { kind: "free" } : lockVerdict(seen, quorum);
   }
@@ -161,8 +161,8 @@ export class KeyQuestion {
   }
 
   #error(hint?: string): Error {
-    return questionError(this.#core, this.#counted(), {
-      key: this.#asker.key,
+    return readError(this.#core, this.#counted(), {
+      key: this.#call.key,
       startedAt: this.#startedAt,
       hint,
     });

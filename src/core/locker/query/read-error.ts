@@ -1,4 +1,4 @@
-/** Builds the error of an `isLocked` or a `getHolder` that the backends couldn't answer. */
+/** Builds the error of an `isLocked` or a `getHolder` whose replies were inconclusive. */
 import {
   NoQuorumError,
   QuarantinedError,
@@ -11,7 +11,7 @@ import type { Endpoint } from "../endpoint/endpoint.js";
 import { voteReport } from "../endpoint/vote-report.js";
 import type { Reading } from "./read-keys.js";
 
-interface FailedQuestion {
+interface FailedRead {
   readonly key: string;
   readonly startedAt: Instant;
   /** Why a quorum of replies wasn't enough. */
@@ -21,10 +21,10 @@ interface FailedQuestion {
 const NOT_STARTED = "a quarantine only starts with the next attempt to lock";
 
 /** `readings` has one entry per endpoint. */
-export function questionError(
+export function readError(
   { endpoints, servers, system }: LockerCore,
   readings: readonly (Reading | undefined)[],
-  { key, startedAt, hint }: FailedQuestion,
+  { key, startedAt, hint }: FailedRead,
 ): QuorumLockError {
   const waitedMs = elapsedMs(startedAt, system.now());
   const votes = endpoints.map((endpoint) => voteOf(endpoint, readings[endpoint.index], waitedMs));

@@ -1,14 +1,14 @@
 /**
- * Limits the requests of a locker's questions: `isLocked`, `getHolder`, `inspect` and `list`. They wait here
- * in order, before their deadlines begin. Acquires, extensions and releases never wait here.
+ * Limits the requests of a locker's reads: `isLocked`, `getHolder`, `inspect` and `list`. Reads wait here in
+ * order, before their deadlines start. Acquires, extensions and releases never wait here.
  *
- * Without it, a page with a few hundred questions would put more requests in flight than a backend can answer
- * in time. They would time out or open its circuit breaker, and so would the locks behind them.
+ * Without this limit, a page with a few hundred reads would put more requests in flight than a backend can
+ * serve in time. They would time out or open its circuit breaker, and the locks behind them would fail too.
  *
- * There are two kinds of queue, so that a question about one key never waits for reports on thousands:
- * - Each backend has one for single keys. The fastest quorum decides such a question, so a shared queue would
+ * There are two kinds of queue, so that a read of one key never waits for reports on thousands:
+ * - Each backend has a queue for single keys. The fastest quorum decides such a read, so a shared queue would
  *   either move at the pace of the slowest backend, or flood it.
- * - Reports share one, because a report needs every backend's records from about the same moment.
+ * - Reports share one queue, because a report needs every backend's records from about the same moment.
  */
 import type { BackendError } from "../../errors/errors.js";
 import { elapsedMs, type Instant } from "../../protocol/time.js";
@@ -25,65 +25,65 @@ import { readKeys, type Reading } from "./read-keys.js";
  * How many batches of keys a backend has in flight, and how many reports. A report reads up to 117 keys.
  * Together, they stay well below the 512 requests at which a circuit breaker may open.
  */
-const TURNS = 2;
+const CONCURRENCY = 2;
 const KEYS_PER_BATCH = 32;
 /** How long a queue may keep the event loop to itself. */
 const MAX_BUSY_MS = 10;
 
-/** The call that asks. `key` is for its error. */
-export interface Asker {
+/** The arguments of a read. `key` also appears in its errors. */
+export interface ReadCall {
   readonly key: string;
   readonly signal: AbortSignal | undefined;
 }
 
 interface QueuedKey {
   readonly key: string;
-  readonly askedAt: Instant;
+  readonly queuedAt: Instant;
 }
 
-export class QuestionQueue {
+export class ReadQueue {
   readonly #core: LockerCore;
   readonly #keys: readonly Batcher<QueuedKey>[];
   readonly #reports: Limiter;
 
   constructor(core: LockerCore) {
     this.#core = core;
-    this.#reports = this.#createTurns();
+    this.#reports = this.#createLimiter();
     this.#keys = core.endpoints.map((endpoint) =>
       createBatcher<QueuedKey, void>({
         backend: endpoint.backend.name,
         turn: core.system.turn,
         max: KEYS_PER_BATCH,
-        use: this.#createTurns(),
+        use: this.#createLimiter(),
         run: (_, batch) => this.#readBatch(endpoint, batch),
       }),
     );
   }
 
   /**
-   * Reads one key on one backend. Rejects with `CLOSED`, or with `BACKEND_NOT_SENT` once the caller has given
-   * up.
+   * Reads one key on one backend. Rejects with `CLOSED`, or with `BACKEND_NOT_SENT` if the result is no
+   * longer needed.
    */
   read(endpoint: Endpoint, key: string, caller: Caller): Promise<Reading> {
     const batcher = this.#keys[endpoint.index] as Batcher<QueuedKey>;
-    return batcher.add({ key, askedAt: this.#core.system.now() }, caller);
+    return batcher.add({ key, queuedAt: this.#core.system.now() }, caller);
   }
 
   /**
-   * Runs one step of a report when its turn comes. The step must skip the backends in `silent`, to which this
-   * adds those that failed while the step was waiting. Rejects with `CLOSED` or `ABORTED`.
+   * Queues one step of a report. Backends that fail while the step is queued are added to `silent`, and the
+   * step must skip them. Rejects with `CLOSED` or `ABORTED`.
    */
   async report<T>(
-    { key, signal }: Asker,
+    { key, signal }: ReadCall,
     silent: Map<Endpoint, BackendError>,
     step: () => Promise<T>,
   ): Promise<T> {
     const { endpoints, closing, system } = this.#core;
-    const askedAt = system.now();
+    const queuedAt = system.now();
     const running = this.#reports(async () => {
       throwIfInterrupted(closing, key, signal);
       for (const endpoint of endpoints) {
-        const fault = this.#silenceSince(endpoint, askedAt);
+        const fault = this.#unreachableSince(endpoint, queuedAt);
         if (fault !== undefined && !silent.has(endpoint)) silent.set(endpoint, fault);
       }
       return step();
@@ -102,7 +102,7 @@ export class QuestionQueue {
     endpoint.connect();
     await endpoint.pendingDial()?.ended;
 
-    const error = this.#silenceSince(endpoint, latest.op.askedAt);
+    const error = this.#unreachableSince(endpoint, latest.op.queuedAt);
     if (error !== undefined) return batch.forEach(({ resolve }) => resolve({ kind: "fault", error }));
 
     const keys = batch.map(({ op }) => op.key);
@@ -111,23 +111,23 @@ export class QuestionQueue {
   }
 
   /**
-   * The fault of a backend that has been found unreachable since a question was asked. The question takes
-   * that as its answer. If each turn waited for its own timeout instead, one hung server would hold up a long
-   * queue for an hour.
+   * The fault of a backend that has been found unreachable since a read was queued. The read fails with
+   * that fault. If each batch waited for its own timeout instead, one hung server would hold up a long queue
+   * for an hour.
    */
-  #silenceSince(endpoint: Endpoint, askedAt: Instant): BackendError | undefined {
+  #unreachableSince(endpoint: Endpoint, queuedAt: Instant): BackendError | undefined {
     const { contactFault, latest } = endpoint.health;
     const isSilent = endpoint.isFailing && isUnreachable(contactFault?.code);
-    return isSilent && latest !== undefined && latest.at > askedAt ? contactFault : undefined;
+    return isSilent && latest !== undefined && latest.at > queuedAt ? contactFault : undefined;
   }
 
   /**
    * A backend in this process answers without any I/O. Unless its queue pauses, no timer runs, and no lease
    * is renewed.
    */
-  #createTurns(): Limiter {
+  #createLimiter(): Limiter {
     const { system, closing } = this.#core;
-    const limiter = createLimiter(TURNS);
+    const limiter = createLimiter(CONCURRENCY);
     return (work) => {
       const queuedAt = system.now();
       return limiter(async () => {

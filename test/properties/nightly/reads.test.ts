@@ -1,3 +1,3 @@
 import { itHoldsInRandomScenarios } from "../random.cases.js";
 
-itHoldsInRandomScenarios("questions", 500);
+itHoldsInRandomScenarios("reads", 500);

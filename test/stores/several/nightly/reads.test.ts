@@ -1,4 +1,4 @@
-/** A process asks thousands of questions at once, while it holds one lock and keeps taking another. */
+/** A process makes thousands of reads at once, while it holds one lock and keeps taking another. */
 import { expect } from "vitest";
 import { openLocker } from "../../../../src/config/index.js";
 import type { Locker } from "../../../../src/index.js";
@@ -15,7 +15,7 @@ const SETUPS = [
   { setup: "a mixed quorum", names: MIXED },
   { setup: "a mixed quorum whose memcached hangs", names: MIXED, hangs: 2 },
 ] as const;
-const QUESTIONS = 2_000;
+const READS = 2_000;
 const HELD = 7;
 
 /** Each resolves to true if it has found the key of this number locked. */
@@ -38,7 +38,7 @@ const ASK = {
 
 const MIXES = { isLocked: [ASK.isLocked], "all kinds": [...Object.values(ASK), ASK.isLocked, ASK.getHolder] };
 
-await describeWithAllServers([...MIXED, "postgres"], "2,000 questions at once", () => {
+await describeWithAllServers([...MIXED, "postgres"], "2,000 reads at once", () => {
   test.for(SETUPS)(
     "are answered on $setup, and no lock fails",
     { timeout: 180_000 },
@@ -61,7 +61,7 @@ await describeWithAllServers([...MIXED, "postgres"], "2,000 questions at once", 
         const startedAtMs = performance.now();
         const state = { isAsking: true };
         const answers = Promise.all(
-          Array.from({ length: QUESTIONS }, (_, i) => asks[i % asks.length]?.(locker, i) ?? expect.fail()),
+          Array.from({ length: READS }, (_, i) => asks[i % asks.length]?.(locker, i) ?? expect.fail()),
         ).finally(() => (state.isAsking = false));
 
         let slowestLockMs = 0;
@@ -75,7 +75,7 @@ await describeWithAllServers([...MIXED, "postgres"], "2,000 questions at once", 
         const [found] = await Promise.all([answers, locking()]);
         const tookMs = performance.now() - startedAtMs;
         figure(
-          `${QUESTIONS} questions on ${row.setup}, ${mix}`,
+          `${READS} reads on ${row.setup}, ${mix}`,
           `${tookMs.toFixed(0)} ms, slowest lock ${slowestLockMs.toFixed(0)} ms`,
         );
 

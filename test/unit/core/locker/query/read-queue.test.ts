@@ -7,7 +7,7 @@ import { startedStage } from "../stage.js";
 const KEYS = 600;
 const REPORTS = 8;
 
-/** Each question resolves to true if its answer is right, given that only the key "0" is held. */
+/** Each read resolves to true if its answer is right, given that only the key "0" is held. */
 function askMany(locker: Locker): { keys: Promise<boolean[]>; reports: Promise<boolean[]> } {
   const inspect = async (i: number): Promise<boolean> =>
     (await locker.admin.inspect(`${i}`)).state === (i === 0 ? "held" : "free");
@@ -52,7 +52,7 @@ test("the time in the queue doesn't count towards a timeout", async () => {
   expect([...(await keys), ...(await stage.wait(reports))]).not.toContain(false);
 });
 
-test("a question about one key overtakes the reports", async () => {
+test("a read about one key overtakes the reports", async () => {
   const { stage, locker, links } = await startedStage({ n: 1 });
   links[0]?.setDelay({ toMs: [5, 5], backMs: [5, 5] });
   const reports = Promise.all(Array.from({ length: REPORTS }, () => locker.admin.inspect("k")));
@@ -61,7 +61,7 @@ test("a question about one key overtakes the reports", async () => {
   await stage.wait(reports);
 });
 
-test("a hung minority costs all reports one timeout together, and the other questions none", async () => {
+test("a hung minority costs all reports one timeout together, and the other reads none", async () => {
   const { stage, locker, links } = await startedStage({ ttlMs: 10_000 });
   await stage.wait(locker.acquire("0"));
   links[2]?.hang();
@@ -71,7 +71,7 @@ test("a hung minority costs all reports one timeout together, and the other ques
   expect([...(await keys), ...(await reports)]).not.toContain(false);
 });
 
-test("a hung majority fails the whole queue after one timeout, and later questions ask again", async () => {
+test("a hung majority fails the whole queue after one timeout, and later reads ask again", async () => {
   const { stage, locker, links } = await startedStage({ ttlMs: 10_000 });
   for (const link of links) link.hang();
   const codes = Promise.all(

@@ -4,7 +4,7 @@ import type { RecipeCase } from "./recipe-case.js";
 
 const TTL_MS = 20_000;
 
-export const questionCases: readonly RecipeCase[] = [
+export const readCases: readonly RecipeCase[] = [
   {
     name: "another host sees whether a key is locked, and by whom",
     async run(hosts) {
