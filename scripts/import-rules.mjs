@@ -30,6 +30,7 @@ const LOCKER_LAYERS = [
   ["parts"],
   ["servers/"],
   ["(create-)?core"],
+  ["status/"],
   ["query/", "vote/"],
   ["wait/", "hold/"],
 ].map((row) => row.map((layer) => `core/locker/${layer}`));

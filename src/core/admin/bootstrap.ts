@@ -10,7 +10,7 @@ import { FORCE_INIT } from "../errors/remedies.js";
 import { optionNames, rejectUnknownOptions } from "../errors/validate.js";
 import type { LockerCore } from "../locker/core.js";
 import { awaitConnections } from "../locker/query/await-connections.js";
-import { conditionOf, withConditions } from "../locker/query/condition.js";
+import { expectedVote, completeVotes } from "../locker/status/availability.js";
 import { peekAt } from "../locker/query/query.js";
 import { throwIfInterrupted, within } from "../locker/time/interruption.js";
 import { elapsedMs } from "../protocol/time.js";
@@ -52,9 +52,9 @@ export async function bootstrapAll(
   const { endpoints, servers, system, closing } = core;
   const startedAt = system.now();
   const noQuorum = (hint: string): NoQuorumError => {
-    const votes: readonly VoteReport[] = withConditions(
+    const votes: readonly VoteReport[] = completeVotes(
       core,
-      endpoints.map((each) => conditionOf(core, each)),
+      endpoints.map((each) => expectedVote(core, each)),
     );
     const waitedMs = elapsedMs(startedAt, system.now());
     return new NoQuorumError({ key: NAME, votes, attempts: 1, waitedMs, retryAfterMs: undefined }, hint);

@@ -2,7 +2,7 @@
 import { groupedByText } from "../../core/errors/messages.js";
 import { formatMs } from "../../core/errors/format.js";
 import { findingsOf, type BackendReport, type CheckFinding, type CheckReport } from "./diagnose.js";
-import type { BackendClass } from "../../core/locker/query/classify.js";
+import type { BackendClass } from "../../core/locker/status/classify.js";
 import { printable } from "./text.js";
 import type { Status } from "./tone.js";
 

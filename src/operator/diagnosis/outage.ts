@@ -5,10 +5,10 @@ import { formatList } from "../../core/errors/format.js";
 import { adviceText, causesText } from "../../core/errors/messages.js";
 import {
   availabilityOf,
-  conditionOf,
+  expectedVote,
   noQuorumText,
-  type Condition,
-} from "../../core/locker/query/condition.js";
+  type ExpectedVote,
+} from "../../core/locker/status/availability.js";
 
 interface Outage {
   readonly hasQuorum: boolean;
@@ -17,14 +17,12 @@ interface Outage {
 
 /** True if the warning names this backend and its fault, so that a command needn't repeat them. */
 export function isDown(locker: Locker, backend: string): boolean {
-  return conditionsOf(locker).some(
-    (condition) => condition.backend === backend && condition.vote === "fault",
-  );
+  return expectedVotes(locker).some((expected) => expected.backend === backend && expected.vote === "fault");
 }
 
-export function conditionsOf(locker: Locker): readonly Condition[] {
+export function expectedVotes(locker: Locker): readonly ExpectedVote[] {
   const core = QuorumLocker.coreOf(locker);
-  return core.endpoints.map((endpoint) => conditionOf(core, endpoint));
+  return core.endpoints.map((endpoint) => expectedVote(core, endpoint));
 }
 
 /** Why a request of this locker has just missed its quorum. */

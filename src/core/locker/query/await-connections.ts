@@ -6,7 +6,7 @@ import { elapsedMs } from "../../protocol/time.js";
 import type { LockerCore } from "../core.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
 import { either, within, type Interruption } from "../time/interruption.js";
-import { availabilityOf } from "./condition.js";
+import { availabilityOf } from "../status/availability.js";
 import { causesText } from "../../errors/messages.js";
 
 /** A longer silence looks like a hang. */

@@ -6,7 +6,7 @@ import type { KeySighting } from "../../protocol/key-status.js";
 import type { KeyRecord, PeekReply } from "../../store/backend.js";
 import type { LockerCore } from "../core.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
-import { isUnreachable } from "./classify.js";
+import { isUnreachable } from "../status/classify.js";
 import { sightingOf } from "./holders.js";
 import { peekAt, query, type Answer } from "./query.js";
 

@@ -18,7 +18,7 @@ import { createLimiter, type Limiter } from "../../store/limiter.js";
 import type { LockerCore } from "../core.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
 import { either, sleep, throwIfInterrupted, within } from "../time/interruption.js";
-import { isUnreachable } from "./classify.js";
+import { isUnreachable } from "../status/classify.js";
 import { readKeys, type Reading } from "./read-keys.js";
 
 /**

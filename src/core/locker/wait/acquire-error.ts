@@ -14,7 +14,7 @@ import { FORCE_INIT, INIT_FIRST } from "../../errors/remedies.js";
 import { isEnough } from "../../protocol/quorum.js";
 import type { LockerCore } from "../core.js";
 import type { LostAttempt } from "../vote/outcome.js";
-import { conditionOf, withConditions } from "../query/condition.js";
+import { expectedVote, completeVotes } from "../status/availability.js";
 
 interface Tries {
   readonly key: string;
@@ -33,7 +33,7 @@ export function acquireError(
   lost: LostAttempt,
   { here, holder, ...tries }: FailedCall,
 ): QuorumLockError {
-  const votes = withConditions(core, lost.votes);
+  const votes = completeVotes(core, lost.votes);
   const data = { votes, retryAfterMs: freeInMs(lost.tally), ...tries };
   // A holder only needs a quorum, so this call may have had the remaining votes.
   const isHeld = isEnough(core.quorum, votes, ({ vote }) => vote === "held");
@@ -61,10 +61,10 @@ export function acquireError(
  */
 export function overloadError(core: LockerCore, tries: Tries, areSilent: boolean): NoQuorumError {
   const votes = core.endpoints.map((endpoint): VoteReport => {
-    const condition = conditionOf(core, endpoint);
-    return condition.vote === "fault"
-      ? condition
-      : { backend: condition.backend, vote: "not-asked", elapsedMs: 0 };
+    const expected = expectedVote(core, endpoint);
+    return expected.vote === "fault"
+      ? expected
+      : { backend: expected.backend, vote: "not-asked", elapsedMs: 0 };
   });
   const hint = areSilent
     ? "the backends have not answered this locker's earlier attempts, so this call's time ended in its queue"

@@ -1,7 +1,7 @@
 /** Tells the user why a call is still waiting. */
 import { failureReason } from "../../protocol/tally.js";
-import { causeKinds } from "../query/condition.js";
-import { warnIfQuorumLost } from "../query/outage-warnings.js";
+import { causeKinds } from "../status/availability.js";
+import { warnIfQuorumLost } from "../status/outage-warnings.js";
 import { isRefusal, type LostAttempt } from "../vote/outcome.js";
 import { acquireError } from "./acquire-error.js";
 import { waitLeftMs, type Call } from "./call.js";

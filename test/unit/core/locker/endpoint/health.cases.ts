@@ -4,7 +4,7 @@
  */
 import { expect, test } from "vitest";
 import { createMetricsExporter } from "../../../../../src/integrations/prometheus.js";
-import { conditionsOf } from "../../../../../src/operator/diagnosis/outage.js";
+import { expectedVotes } from "../../../../../src/operator/diagnosis/outage.js";
 import { fc } from "../../../../tools/fast-check.js";
 import { AILMENTS, makeAiling } from "../ailing-backend.js";
 import { createStage, startedClient } from "../stage.js";
@@ -76,7 +76,7 @@ export function itReportsHealthTruthfully(numRuns: number): void {
           if (failure === "none" && !needsGrant) continue;
           const votes = failure === "none";
           expect(saysVoting()).toEqual({ status: votes, metrics: votes, events: votes });
-          if (needsGrant) expect(conditionsOf(locker)[0]?.error?.detail).toBe(ailment && `it is ${ailment}`);
+          if (needsGrant) expect(expectedVotes(locker)[0]?.error?.detail).toBe(ailment && `it is ${ailment}`);
         }
       }
     });

@@ -1,6 +1,6 @@
 /**
- * Warns when a backend stops voting, and when the quorum is lost. A quorum hides a failed server from every
- * caller.
+ * Warns when a backend stops voting, and when the quorum is lost. As long as a quorum is left, no call
+ * fails, so nothing else would reveal a failed server.
  */
 import { needsOperator } from "../../errors/errors.js";
 import { messageWithoutBackend } from "../../errors/messages.js";
@@ -8,7 +8,7 @@ import { withRemedy } from "../../errors/remedies.js";
 import type { LockerCore } from "../core.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
 import { quarantineText } from "../report/event-log.js";
-import { noQuorumText, statusOf } from "./condition.js";
+import { noQuorumText, backendStatus } from "./availability.js";
 
 export function warnOfOutages(core: LockerCore): void {
   const { reporter } = core;
@@ -20,7 +20,7 @@ export function warnOfOutages(core: LockerCore): void {
   reporter.on("backendError", ({ backend, error }) => {
     // Another stamp stops the client, which has a warning or an error of its own.
     if (error.code === "BACKEND_METADATA_MISMATCH") return;
-    // A server that is full may also die, or the other way round.
+    // A server that is full may then crash, or the other way round, and each needs its own warning.
     const cause = needsOperator(error.code) ? error.code : "";
     warn(backend, `is not voting: ${withRemedy(messageWithoutBackend(error), [error])}`, cause);
   });
@@ -31,14 +31,14 @@ export function warnOfOutages(core: LockerCore): void {
 }
 
 /**
- * Call this when an attempt or an extension has failed. Counting faults would not do: in a rolling restart,
+ * Call this when an attempt or an extension has failed. Counting faults is not enough: in a rolling restart,
  * B's fault may arrive just before the reply that shows that A is back.
  */
 export function warnIfQuorumLost(core: LockerCore): void {
   const { servers, reporter } = core;
   if (!servers.hasStarted || servers.isRefused) return;
   const mayVote = (each: Endpoint): boolean =>
-    !["faulty", "quarantined"].includes(statusOf(core, each).state);
+    !["faulty", "quarantined"].includes(backendStatus(core, each).state);
   if (!servers.areEnough(mayVote) && reporter.isNews("quorum"))
     reporter.warn({ code: "QUORUM_LOST", message: `locking has stopped: ${noQuorumText(core)}` });
 }

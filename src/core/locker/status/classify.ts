@@ -1,7 +1,7 @@
 /**
- * Classifies a backend. Errors, `locker.status()`, metrics, `check` and the dashboard all call
- * {@link classify}, so they agree whenever they have seen the same. A locker passes its latest replies, and
- * `check` those of its own probes. The protocol never depends on the result.
+ * Decides whether a backend can vote, and if not, why. Errors, `locker.status()`, metrics, `check` and the
+ * dashboard all build on {@link classify}, so the same evidence gives the same result. A locker passes its
+ * latest replies, and `check` those of its own probes. The protocol never depends on the result.
  */
 import type { BackendError, BackendErrorCode } from "../../errors/errors.js";
 

@@ -7,7 +7,7 @@ import type { Backend } from "../../../../../src/core/store/backend.js";
 import type { Connectivity } from "../../../../../src/core/store/connectivity.js";
 import { findLocks, locksStatus } from "../../../../../src/operator/diagnosis/lock-summary.js";
 import { diagnose } from "../../../../../src/operator/diagnosis/diagnose.js";
-import { conditionsOf, outageOf } from "../../../../../src/operator/diagnosis/outage.js";
+import { expectedVotes, outageOf } from "../../../../../src/operator/diagnosis/outage.js";
 import type { FaultyBackend } from "../../../../../src/testing/index.js";
 import { ANY_DEPLOYMENT, startedStage, type Stage } from "../stage.js";
 
@@ -136,7 +136,7 @@ test.for<[string, (stage: Stage, link: FaultyBackend) => unknown, readonly strin
     ANY_DEPLOYMENT,
     new Map(),
   ).backends;
-  expect([checked?.state, locker.status().backends[0]?.state, conditionsOf(locker)[0]?.vote]).toEqual(
+  expect([checked?.state, locker.status().backends[0]?.state, expectedVotes(locker)[0]?.vote]).toEqual(
     expected,
   );
 });

@@ -12,21 +12,21 @@ import { voteReport } from "../endpoint/vote-report.js";
 import { MAX_FAULT_MS } from "../endpoint/health.js";
 import { classify, isUnreachable, type Evidence } from "./classify.js";
 
-/** A backend's condition, in the form of the vote that it would probably cast now. */
-export interface Condition extends VoteReport {
+/** The vote that a backend would probably cast now, going by its latest replies. */
+export interface ExpectedVote extends VoteReport {
   readonly vote: "fault" | "quarantined" | "blank" | "not-awaited" | "no-answer";
   readonly error?: BackendError;
 }
 
 export interface Availability {
   /** The backends that have failed, or are blank or quarantined. */
-  readonly impaired: readonly Condition[];
+  readonly impaired: readonly ExpectedVote[];
   readonly hasQuorum: boolean;
   /** Such as "1 of 3 voting, 2 needed". */
   readonly counts: string;
 }
 
-export function conditionOf(core: LockerCore, endpoint: Endpoint): Condition {
+export function expectedVote(core: LockerCore, endpoint: Endpoint): ExpectedVote {
   const now = core.system.now();
   const evidence = evidenceOf(endpoint, now);
   const { quarantine } = endpoint;
@@ -45,7 +45,7 @@ export function conditionOf(core: LockerCore, endpoint: Endpoint): Condition {
     case "blank":
       return { ...common, vote: "blank" };
     case "voting":
-      // In a new process, a healthy server may still be connecting when the others have already refused.
+      // In a new process, a healthy server may still be connecting when the others have already failed.
       return {
         ...common,
         vote: endpoint.overdueInMs(now, { allowsForDial: true }) <= 0 ? "no-answer" : "not-awaited",
@@ -53,38 +53,37 @@ export function conditionOf(core: LockerCore, endpoint: Endpoint): Condition {
   }
 }
 
-/** A backend's entry in `locker.status()`. */
-export function statusOf(core: LockerCore, endpoint: Endpoint): BackendStatus {
-  const state = stateOf(core, endpoint);
-  return {
+/**
+ * A backend's entry in `locker.status()`. Unlike {@link expectedVote}, it doesn't guess: an idle locker sends
+ * no requests, so a fault that may have ended since is reported as "unknown".
+ */
+export function backendStatus(core: LockerCore, endpoint: Endpoint): BackendStatus {
+  const now = core.system.now();
+  const latencyMs = endpoint.peakLatencyMs === undefined ? undefined : endpoint.latencyMs;
+  const status = (state: BackendState): BackendStatus => ({
     backend: endpoint.backend.name,
     state,
-    latencyMs: endpoint.peakLatencyMs === undefined ? undefined : endpoint.latencyMs,
-    ...(state === "quarantined" && causeOf(endpoint.quarantine)),
-  };
-}
+    latencyMs,
+  });
 
-/** An idle locker sends nothing, so trouble that may have ended since is reported as "unknown". */
-function stateOf(core: LockerCore, endpoint: Endpoint): BackendState {
-  const now = core.system.now();
   const hasOutage = endpoint.health.outage !== undefined;
   switch (classify(evidenceOf(endpoint, now))) {
     case "duplicate":
-      return "faulty";
+      return status("faulty");
     case "unreachable":
     case "refused":
       // A connection that is merely slow to open hasn't failed yet.
-      return hasOutage && endpoint.sinceFaultMs(now) < MAX_FAULT_MS ? "faulty" : "unknown";
+      return status(hasOutage && endpoint.sinceFaultMs(now) < MAX_FAULT_MS ? "faulty" : "unknown");
     case "quarantined":
-      return "quarantined";
+      return { ...status("quarantined"), ...causeOf(endpoint.quarantine) };
     case "blank":
-      return "unknown";
+      return status("unknown");
     case "voting": {
-      // While the others form a quorum, no call waits for a hung server, so it only fails once its adapter
-      // gives up.
+      // While the others form a quorum, no call waits for a hung server, so no fault is recorded until
+      // its adapter times out.
       const isSilent = endpoint.awaitedMs(now) >= core.timeLimitMs(Infinity);
       const hasVoted = endpoint.identity !== undefined && endpoint.quarantine === undefined;
-      return hasVoted && !hasOutage && !isSilent ? "voting" : "unknown";
+      return status(hasVoted && !hasOutage && !isSilent ? "voting" : "unknown");
     }
   }
 }
@@ -102,25 +101,25 @@ function evidenceOf(endpoint: Endpoint, now: Instant): Evidence {
 }
 
 export function availabilityOf(core: LockerCore): Availability {
-  return summarize(core, (endpoint) => conditionOf(core, endpoint));
+  return summarize(core, (endpoint) => expectedVote(core, endpoint));
 }
 
 /**
  * The availability that explains why a request has just failed. A healthy server may have rejected only this
- * request, as when its user is denied one key. Recent faults therefore count, unless the standing
- * ones explain it.
+ * request, as when its user is denied one key. Recent faults therefore count, unless the ongoing
+ * faults already explain the failure.
  */
 export function availabilityAtFailure(core: LockerCore): Availability {
-  const standing = availabilityOf(core);
-  if (!standing.hasQuorum) return standing;
+  const ongoing = availabilityOf(core);
+  if (!ongoing.hasQuorum) return ongoing;
 
   return summarize(core, (endpoint) => {
     const error = endpoint.recentFault();
-    return error === undefined ? conditionOf(core, endpoint) : failed(endpoint, error);
+    return error === undefined ? expectedVote(core, endpoint) : failed(endpoint, error);
   });
 }
 
-/** The kinds of trouble behind a failure, sorted. A warning is only worth repeating if these have changed. */
+/** The kinds of cause behind a failure, sorted. A warning is only worth repeating if these have changed. */
 export function causeKinds(core: LockerCore): readonly string[] {
   const kinds = availabilityAtFailure(core).impaired.map(({ code, vote }) =>
     isUnreachable(code) ? "unreachable" : (code ?? vote),
@@ -140,7 +139,7 @@ export function noQuorumText(core: LockerCore): string {
  * connections, every attempt is lost before the healthy A can reply, and the votes alone would report A as
  * silent.
  */
-export function withConditions(core: LockerCore, votes: readonly VoteReport[]): readonly VoteReport[] {
+export function completeVotes(core: LockerCore, votes: readonly VoteReport[]): readonly VoteReport[] {
   return votes.map((vote, i) => {
     const endpoint = core.endpoints[i];
     // The survey's fault says why the server is still blank.
@@ -154,21 +153,21 @@ export function withConditions(core: LockerCore, votes: readonly VoteReport[]): 
       (vote.error !== undefined && isSilence(vote.error));
     if (endpoint === undefined || !isSilent) return vote;
 
-    const condition = conditionOf(core, endpoint);
-    // A request's own fault says more than the timeout of another.
-    if (condition.code === "BACKEND_TIMEOUT" && vote.vote === "fault") return vote;
-    const saysMore = vote.vote === "no-answer" || condition.vote === "fault";
-    return saysMore ? { ...condition, elapsedMs: vote.elapsedMs } : vote;
+    const expected = expectedVote(core, endpoint);
+    // This request's own fault is more informative than another request's timeout.
+    if (expected.code === "BACKEND_TIMEOUT" && vote.vote === "fault") return vote;
+    const isMoreInformative = vote.vote === "no-answer" || expected.vote === "fault";
+    return isMoreInformative ? { ...expected, elapsedMs: vote.elapsedMs } : vote;
   });
 }
 
 function summarize(
   { endpoints, servers, quorum }: LockerCore,
-  conditionFor: (endpoint: Endpoint) => Condition,
+  voteOf: (endpoint: Endpoint) => ExpectedVote,
 ): Availability {
   const areNew = servers.lookNew();
   const impaired = endpoints
-    .map(conditionFor)
+    .map(voteOf)
     .filter(({ vote }) => vote === "fault" || vote === "quarantined" || (vote === "blank" && !areNew));
   const votes = endpoints.length - impaired.length;
   return {
@@ -189,6 +188,6 @@ export function countsText({ votes, size, quorum }: Counts): string {
   return `${votes} of ${size} voting, ${quorum} needed`;
 }
 
-function failed({ backend }: Endpoint, error: BackendError): Condition {
+function failed({ backend }: Endpoint, error: BackendError): ExpectedVote {
   return { backend: backend.name, vote: "fault", elapsedMs: 0, code: error.code, error };
 }
