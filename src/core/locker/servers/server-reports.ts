@@ -5,7 +5,7 @@ import { isAfterEviction } from "../../protocol/metadata.js";
 import type { Quarantined } from "../../store/backend.js";
 import type { Endpoint, ServerReply } from "../endpoint/endpoint.js";
 import type { LockerParts } from "../parts.js";
-import { SAME_TROUBLE_MS } from "../report/reporter.js";
+import { INCIDENT_GAP_MS } from "../report/reporter.js";
 import { causeOf } from "../report/status.js";
 
 /** How long after its last fault a backend is reported as voting again. */
@@ -25,7 +25,8 @@ export class ServerReports {
     parts.reporter.on("backendError", ({ backend }) => {
       // A backend that fails again soon after its recovery is flapping, and stays "failed" until that is
       // over.
-      const steadyMs = parts.reporter.isNews(`out ${backend}`) ? STEADY_MS : SAME_TROUBLE_MS;
+      const steadyMs =
+        parts.reporter.recordIncident(`out ${backend}`) === "new" ? STEADY_MS : INCIDENT_GAP_MS;
       if (!this.#out.has(backend)) this.#out.set(backend, steadyMs);
     });
   }

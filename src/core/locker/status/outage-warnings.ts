@@ -13,7 +13,7 @@ import { noQuorumText, backendStatus } from "./availability.js";
 export function warnOfOutages(core: LockerCore): void {
   const { reporter } = core;
   const warn = (backend: string, text: string, cause = ""): void => {
-    if (reporter.isNews(`${backend} ${cause}`))
+    if (reporter.recordIncident(`${backend} ${cause}`) === "new")
       reporter.warn({ code: "BACKEND_NOT_VOTING", message: `${backend} ${text}`, backend });
   };
   reporter.on("atRisk", () => warnIfQuorumLost(core));
@@ -39,6 +39,6 @@ export function warnIfQuorumLost(core: LockerCore): void {
   if (!servers.hasStarted || servers.isRefused) return;
   const mayVote = (each: Endpoint): boolean =>
     !["faulty", "quarantined"].includes(backendStatus(core, each).state);
-  if (!servers.areEnough(mayVote) && reporter.isNews("quorum"))
+  if (!servers.areEnough(mayVote) && reporter.recordIncident("quorum") === "new")
     reporter.warn({ code: "QUORUM_LOST", message: `locking has stopped: ${noQuorumText(core)}` });
 }

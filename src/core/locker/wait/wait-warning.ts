@@ -25,7 +25,7 @@ export function warnOfLoss(call: Call, lost: LostAttempt): void {
   const isReconnecting = neededDials(core, lost).some((each) => each.peakLatencyMs !== undefined);
   if (!(isLong || isStartup) || isReconnecting) return;
 
-  if (!core.reporter.isNews(`wait ${causeKinds(core).join()}`)) return;
+  if (core.reporter.recordIncident(`wait ${causeKinds(core).join()}`) === "ongoing") return;
   const here = kind.namesHolder ? context.localLease(key) : undefined;
   const waitedMs = wait.ofCall.waitedMs();
   const { message } = acquireError(core, lost, { key, attempts, waitedMs, here, holder: undefined });
