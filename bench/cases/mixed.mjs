@@ -21,7 +21,7 @@ const ROUNDS = 7;
 /** A release can be this many times as fast as an acquire before the leases run out. */
 const RELEASES_PER_ACQUIRE = 5;
 /** The leases outlast the measurement, so that none needs a renewal. */
-const LEASE = { ttlMs: 30_000 };
+const LEASE = { ttlMs: 30_000, keepAlive: false };
 
 /**
  * Times each operation with benchmark.js, one at a time.

@@ -41,7 +41,7 @@ export async function operations({ quick, startRedises, after }) {
     const leases = new Map();
     const steps = {
       "acquire, free": async (key, lane) =>
-        leases.set(key, await holders[lane].acquire(key, { ttlMs: 30_000 })),
+        leases.set(key, await holders[lane].acquire(key, { ttlMs: 30_000, keepAlive: false })),
       extend: (key) => leases.get(key).extend(),
       "acquire, held": (key, lane) => others[lane].tryAcquire(key),
       release: (key) => leases.get(key).release(),

@@ -23,7 +23,7 @@ const SEMAPHORE = [
   "return admitted(() => locker.semaphore(key, { permits: 2 }).acquire({ CELL, waitMs: 8_000 }))",
 ] as const;
 const EXTEND =
-  "const lease = await locker.acquire(key, { ttlMs: 2_000 }); await CELL; return isLockedAfter(2_500)";
+  "const lease = await locker.acquire(key, { ttlMs: 2_000, keepAlive: false }); await CELL; return isLockedAfter(2_500)";
 const ACQUIRE = "await locker.CELL; return callback()";
 
 const ROWS: readonly Row[] = [

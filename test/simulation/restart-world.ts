@@ -412,7 +412,7 @@ async function startReplicas(world: World, servers: readonly Server[], limitMs: 
   const calls = Array.from({ length: 10 }, async (_, i) => {
     const host = world.newHost(servers);
     for (const link of host.links) link.setDelay({ toMs: [0.5, 1 + world.upTo(30)], backMs: [0.5, 5] });
-    const call = host.locker.acquire(`job ${i}`, { ttlMs: TTL_MS });
+    const call = host.locker.acquire(`job ${i}`, { ttlMs: TTL_MS, keepAlive: false });
     return i < 3
       ? Promise.race([call, world.time.sleep(world.upTo(300)).then(() => world.kill(host))])
       : call;
@@ -469,7 +469,7 @@ class World {
   /** By default, the host takes the lock for as long as a lease can last. */
   async hold(who: Host | readonly Server[], ttlMs = TTL_MS): Promise<Holder> {
     const host = "locker" in who ? who : this.newHost(who);
-    const lease = await this.until(host.locker.acquire(KEY, { ttlMs }));
+    const lease = await this.until(host.locker.acquire(KEY, { ttlMs, keepAlive: false }));
     this.#judge(lease);
     await this.time.advance(100);
     return { ...host, lease };
@@ -478,7 +478,7 @@ class World {
   /** Resolves to the code of the error, if there is one. Failing to get a lock is always safe. */
   async tryToHold({ locker }: Host, key = KEY): Promise<string | undefined> {
     try {
-      const lease = await locker.acquire(key, { ttlMs: TTL_MS, waitMs: PROMPT_MS });
+      const lease = await locker.acquire(key, { ttlMs: TTL_MS, keepAlive: false, waitMs: PROMPT_MS });
       if (key === KEY) this.#judge(lease);
       return undefined;
     } catch (error) {

@@ -10,12 +10,10 @@ import type { ResolvedOptions } from "./locker.js";
 /** Options for a single acquire. They default to the locker's options. */
 export interface AcquireOptions {
   /**
-   * How long the lock lasts unless it is extended, in milliseconds, up to one day. Default: the locker's
-   * `ttlMs`. If it exceeds `maxValidityMs`, the lease is confirmed in the background until the TTL has
-   * passed. Consul, etcd and memcached let a lock expire up to 2, 3 and 4 seconds late.
+   * How long the lock outlives its last renewal, as after a crash, in milliseconds, up to one day. Default:
+   * the locker's `ttlMs`. Consul, etcd and memcached let a lock expire up to 2, 3 and 4 seconds late.
    *
-   * Passing it to `acquire` or `tryAcquire` turns off renewal, so the lock ends after this time even if your
-   * work hasn't.
+   * Unlike in redlock, it doesn't limit how long you hold the lock. For that, add `keepAlive: false`.
    */
   readonly ttlMs?: number | undefined;
   /**
@@ -33,8 +31,11 @@ export interface AcquireOptions {
    */
   readonly signal?: AbortSignal | undefined;
   /**
-   * Renews the lease until it is released or lost. Default true, except in an `acquire` or `tryAcquire` call
-   * that passes `ttlMs`.
+   * Renews the lease until it is released or lost. Default true. With false, the lock expires after `ttlMs`
+   * unless you extend it, even if your work hasn't finished.
+   *
+   * If a lease from `acquire` or `tryAcquire` is still held after ten minutes, the locker warns with
+   * `LONG_HOLD`. Pass true to say that this is intended.
    */
   readonly keepAlive?: boolean | undefined;
   /**
@@ -122,6 +123,8 @@ export interface ResolvedAcquire {
   readonly waitMs: number;
   readonly signal: AbortSignal | undefined;
   readonly keepAlive: boolean;
+  /** Only the application can end the lease, and it hasn't asked for the renewal explicitly. */
+  readonly mayBeForgotten: boolean;
   readonly ownerSuffix: string;
   readonly caller: CallerName;
 }
@@ -165,14 +168,14 @@ export function resolveAcquire(
   }
   if (ttlMs !== undefined) checkValidity("ttlMs", checkTtl("ttlMs", ttlMs), locker.clockBounds);
 
-  const isManual = caller === "manual";
   return {
     ttlMs: ttlMs ?? locker.ttlMs,
     waitMs: waitMs === undefined ? locker.waitMs : checkWait(waitMs),
     signal,
-    keepAlive: keepAlive ?? (!isManual || ttlMs === undefined),
+    keepAlive: keepAlive ?? true,
+    mayBeForgotten: caller === "manual" && keepAlive === undefined,
     ownerSuffix: label === undefined ? locker.ownerSuffix : checkedSuffix(label),
-    caller: isManual && keepAlive === undefined && ttlMs === undefined ? "openEnded" : caller,
+    caller,
   };
 }
 

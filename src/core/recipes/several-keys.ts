@@ -120,7 +120,7 @@ class SeveralLeases implements JoinedLease {
   /** Not part of {@link MultiLease}. It tells callers without a type checker what to do instead. */
   async detach(): Promise<never> {
     const message =
-      "only a lease on a single key can be detached; acquire each key separately, and pass ttlMs";
+      "only a lease on a single key can be detached; acquire each key separately, with keepAlive: false";
     throw new InvalidOptionError("key", "a single key for a lease that is detached", this.keys, message);
   }
 

@@ -185,7 +185,7 @@ async function expectEverywhere<Server>(
   try {
     const { locker } = await scene.open();
     await locker.withLock("bootstrap", () => undefined);
-    const lease = await locker.acquire("held", { ttlMs: 4_000 });
+    const lease = await locker.acquire("held", { ttlMs: 4_000, keepAlive: false });
     const lost = once(lease.signal, "abort");
     await Promise.all(victims.map(cause.make));
     if (cause.showsAtLogin) {

@@ -179,7 +179,7 @@ await describeWithServer("chromium", "the dashboard", () => {
     const each = (count: number, make: (i: number) => Promise<unknown>) =>
       Promise.all(Array.from({ length: count }, (_, i) => make(i)));
     for (let i = 0; i < 20; i++)
-      await each(500, (j) => host.acquire(`order:${500 * i + j}`, { ttlMs: 600_000 }));
+      await each(500, (j) => host.acquire(`order:${500 * i + j}`, { ttlMs: 600_000, keepAlive: false }));
     const { page, errors } = await open(dashboard.url);
 
     await shows(page, "10000 locks");

@@ -20,7 +20,7 @@ const mistakes = [
   name,
   wrong,
   right,
-  overlaps: name !== "Racing a timer against `acquire`",
+  overlaps: !text.includes("for the first ten minutes"),
   isStuck: text.includes("until the process exits"),
   warnings: /(no|without a) warning/.test(text) ? [] : [/warns with `(\w+)`/.exec(text)?.[1]],
 }));

@@ -10,7 +10,7 @@ export const detachCases: readonly RecipeCase[] = [
     async run(hosts) {
       const [web, worker, next] = [await hosts.locker(), await hosts.locker(), await hosts.locker()];
       const key = `${hosts.prefix}order`;
-      const lease = await web.acquire(key, { ttlMs: TTL_MS });
+      const lease = await web.acquire(key, { ttlMs: TTL_MS, keepAlive: false });
       const text = await lease.detach();
       await web.close();
       expect((await next.admin.inspect(key)).remainingMs).toBeGreaterThan(0.9 * TTL_MS);

@@ -10,7 +10,7 @@ export const readCases: readonly RecipeCase[] = [
     async run(hosts) {
       const [editor, page] = [await hosts.locker({ label: "editor" }), await hosts.locker()];
       const [key, otherKey] = [`${hosts.prefix}held`, `${hosts.prefix}free`];
-      const { token } = await editor.acquire(key, { ttlMs: TTL_MS });
+      const { token } = await editor.acquire(key, { ttlMs: TTL_MS, keepAlive: false });
 
       expect(await Promise.all([page.isLocked(key), page.isLocked(otherKey)])).toEqual([true, false]);
       const holder = await page.getHolder(key);

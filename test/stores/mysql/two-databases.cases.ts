@@ -85,7 +85,7 @@ export async function describeTwoDatabases(product: MysqlServerName): Promise<vo
       const over = (options: MysqlBackendOptions): Locker =>
         locker({ backends: [mysql(pool({ url }), options)], waitMs: 0 });
       const [old, moved] = [{}, { table: "quorum_lock.quorum_lock" }];
-      await over(old).acquire("job", { ttlMs: 30_000 });
+      await over(old).acquire("job", { ttlMs: 30_000, keepAlive: false });
       const refusal = async (options: MysqlBackendOptions): Promise<Error> =>
         (await over(options)
           .acquire("job")

@@ -8,7 +8,7 @@ const [port, action] = process.argv.slice(2);
 const locker = createLocker({ backends: [redis(new Redis(Number(port), "127.0.0.1"))] });
 await locker.withLock("warm-up", () => undefined);
 const leases = await Promise.all(
-  ["a", "b", "c", "d", "e"].map((key) => locker.acquire(key, { ttlMs: 20_000 })),
+  ["a", "b", "c", "d", "e"].map((key) => locker.acquire(key, { ttlMs: 20_000, keepAlive: false })),
 );
 
 if (action === "exit") {

@@ -49,7 +49,7 @@ const MEMCACHED_SIGNS: Readonly<Record<string, Sign>> = {
 
 /** Takes a lock, and leaves it like a frozen holder. Resolves to the end of its lease. */
 async function freezeWithLock(locker: Locker): Promise<number> {
-  const lease = await locker.acquire("job", { ttlMs: SETTINGS.maxValidityMs });
+  const lease = await locker.acquire("job", { ttlMs: SETTINGS.maxValidityMs, keepAlive: false });
   const validUntilMs = performance.now() + lease.remainingMs;
   await lease.detach();
   await locker.close();

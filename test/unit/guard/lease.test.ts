@@ -24,7 +24,7 @@ test.for([new Map(), {}, null])(
 
 test("a lease that was sent as JSON doesn't count as ended, but the lease itself does", async () => {
   const { stage, locker } = await startedStage();
-  const lease = await stage.wait(locker.acquire("k", { ttlMs: 60_000 }));
+  const lease = await stage.wait(locker.acquire("k", { ttlMs: 60_000, keepAlive: false }));
   await stage.wait(lease.detach());
 
   expect(stopOf(JSON.parse(JSON.stringify(lease)))).toBeUndefined();

@@ -17,11 +17,11 @@ export class HoldWarnings {
   #mayBeForgotten: boolean;
   #hasWarnedOfLoss = false;
 
-  constructor(reporter: Reporter, { caller, keepAlive }: ResolvedAcquire) {
+  constructor(reporter: Reporter, { caller, keepAlive, mayBeForgotten }: ResolvedAcquire) {
     this.#reporter = reporter;
     this.#isManual = CALLERS[caller].heldBy === "application";
     this.#keepAlive = keepAlive;
-    this.#mayBeForgotten = caller === "openEnded";
+    this.#mayBeForgotten = mayBeForgotten;
   }
 
   onExtended(key: string, heldMs: number): void {
@@ -29,7 +29,7 @@ export class HoldWarnings {
     this.#mayBeForgotten = false;
     const message =
       `lock ${formatValue(key)} has been held for ${LONG_HOLD_MINUTES} minutes, and is renewed until you release it. ` +
-      "Pass keepAlive: true if that is intended, or ttlMs to let it expire";
+      "Pass keepAlive: true if that is intended, or keepAlive: false to let it expire";
     this.#reporter.warnOnce({ code: "LONG_HOLD", message, key });
   }
 
@@ -41,7 +41,7 @@ export class HoldWarnings {
     if (!this.#isManual) return;
     const remedy =
       reason === "expired" && !this.#keepAlive
-        ? "Pass keepAlive: true to renew it"
+        ? "Remove keepAlive: false to have it renewed"
         : "Check for duplicate work, and stop working when lease.signal aborts";
     this.#warnOfLoss(
       key,

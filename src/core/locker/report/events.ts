@@ -42,7 +42,7 @@ export interface LockerEvents {
   readonly atRisk: LeaseEvent & { readonly remainingMs: number; readonly votes: readonly VoteReport[] };
   /**
    * A lease ended before it was released. `outage` says what was wrong with the backends, if that is why. Not
-   * emitted for a lock from `acquire` or `tryAcquire` that isn't renewed, and is left to expire.
+   * emitted for a lock from `acquire` or `tryAcquire` with `keepAlive: false` that is left to expire.
    */
   readonly lost: LeaseEvent & {
     readonly reason: LossReason;

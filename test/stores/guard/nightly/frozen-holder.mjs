@@ -54,7 +54,7 @@ function reach(place) {
 const { deposit } = await import(`./${recipe}.mjs`);
 const clients = await OPENED[recipe]();
 const locker = await openLocker();
-const lease = await locker.acquire("7", { ttlMs: 1_000 });
+const lease = await locker.acquire("7", { ttlMs: 1_000, keepAlive: false });
 
 reach("before-read");
 // Every recipe adds the amount to the balance between its read and its write.

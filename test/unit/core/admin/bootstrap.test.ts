@@ -206,7 +206,7 @@ test("with force, leaves a server in quarantine, since the missing one may have 
   const stage = createStage();
   const holder = await startedClient(stage);
   holder.links[1]?.kill();
-  await stage.wait(holder.locker.acquire("job", { ttlMs: 20_000 }));
+  await stage.wait(holder.locker.acquire("job", { ttlMs: 20_000, keepAlive: false }));
   holder.process.stall(20_000);
   stage.memoryBackends[0]?.restart("lost");
 

@@ -301,8 +301,10 @@ describe("a change is refused, and changes no stamp,", () => {
   test("if it may free a long lock, unless it is forced", async () => {
     const stage = createStage();
     const { locker } = stage.client({ of: [0], label: "deploy" });
-    await stage.wait((await stage.wait(locker.acquire("long", { ttlMs: 3_600_000 }))).detach());
-    await stage.wait(locker.acquire("short", { ttlMs: 60_000 }));
+    await stage.wait(
+      (await stage.wait(locker.acquire("long", { ttlMs: 3_600_000, keepAlive: false }))).detach(),
+    );
+    await stage.wait(locker.acquire("short", { ttlMs: 60_000, keepAlive: false }));
 
     const operator = stage.client();
     await expectRefusal(stage, () => change(stage, operator), {

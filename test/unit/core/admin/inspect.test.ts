@@ -53,7 +53,7 @@ describe("inspect", () => {
   test("shows how many lockers wait, and since when the first one does", async () => {
     const { stage, ...holder } = await startedStage();
     const waiters = [await startedClient(stage), await startedClient(stage)];
-    const lease = await stage.wait(holder.locker.acquire("key", { ttlMs: 60_000 }));
+    const lease = await stage.wait(holder.locker.acquire("key", { ttlMs: 60_000, keepAlive: false }));
     expect(await stage.wait(holder.locker.admin.inspect("key"))).toMatchObject({
       waiters: 0,
       waitingSince: undefined,
@@ -118,7 +118,7 @@ describe("inspect", () => {
 
   test("says unknown when a restarted backend may have lost the lock", async () => {
     const { stage, locker } = await startedStage();
-    const lease = await stage.wait(locker.acquire("key", { ttlMs: 10_000 }));
+    const lease = await stage.wait(locker.acquire("key", { ttlMs: 10_000, keepAlive: false }));
     stage.memoryBackends[0]?.restart("lost");
     stage.memoryBackends[1]?.restart("lost");
     const report = await stage.wait(locker.admin.inspect("key"));

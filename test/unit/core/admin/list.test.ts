@@ -34,8 +34,8 @@ describe("list", () => {
 
   test("leaves out a lock that is released while it lists", async () => {
     const { stage, locker, links } = await startedStage();
-    await stage.wait(locker.acquire("stays", { ttlMs: 60_000 }));
-    await stage.wait(locker.acquire("goes", { ttlMs: 60_000 }));
+    await stage.wait(locker.acquire("stays", { ttlMs: 60_000, keepAlive: false }));
+    await stage.wait(locker.acquire("goes", { ttlMs: 60_000, keepAlive: false }));
     for (const link of links) link.setDelay({ toMs: [0, 0], backMs: [10, 10] });
     const listing = locker.admin.list();
     const reports = all(listing);
@@ -47,7 +47,7 @@ describe("list", () => {
 
   test("doesn't count a backend that fails before it can show that it has lost no data meanwhile", async () => {
     const { stage, locker, links } = await startedStage();
-    await stage.wait(locker.acquire("key", { ttlMs: 60_000 }));
+    await stage.wait(locker.acquire("key", { ttlMs: 60_000, keepAlive: false }));
     const listing = locker.admin.list();
     const reports = listing[Symbol.asyncIterator]();
     await stage.wait(reports.next());
@@ -69,7 +69,9 @@ describe("list", () => {
   test("finds more keys than fit on a page, and stops at the limit and says so", async () => {
     const { stage, locker } = await startedStage();
     const keys = Array.from({ length: 1_203 }, (_, i) => `k${i}`);
-    await stage.wait(Promise.all(keys.map((key) => locker.acquire(key, { ttlMs: 60_000 }))));
+    await stage.wait(
+      Promise.all(keys.map((key) => locker.acquire(key, { ttlMs: 60_000, keepAlive: false }))),
+    );
     const whole = locker.admin.list();
     expect(new Set((await stage.wait(all(whole))).map(({ key }) => key))).toEqual(new Set(keys));
     expect(whole.coverage).toMatchObject({ keys: 1_203, truncated: false, complete: true });
@@ -83,7 +85,8 @@ describe("list", () => {
 
   test("is complete with one of three silent, and not with two; each costs one deadline, not one for every key", async () => {
     const { stage, locker, links } = await startedStage();
-    for (let i = 0; i < 200; i++) await stage.wait(locker.acquire(`k${i}`, { ttlMs: 60_000 }));
+    for (let i = 0; i < 200; i++)
+      await stage.wait(locker.acquire(`k${i}`, { ttlMs: 60_000, keepAlive: false }));
     links[0]?.hang();
     const one = locker.admin.list();
     const asked = all(one);
@@ -102,7 +105,8 @@ describe("list", () => {
 
   test("stops asking a backend that goes silent during the listing", async () => {
     const { stage, locker, links } = await startedStage();
-    for (let i = 0; i < 300; i++) await stage.wait(locker.acquire(`k${i}`, { ttlMs: 60_000 }));
+    for (let i = 0; i < 300; i++)
+      await stage.wait(locker.acquire(`k${i}`, { ttlMs: 60_000, keepAlive: false }));
     const listing = locker.admin.list();
     const first = await stage.wait(listing[Symbol.asyncIterator]().next());
     expect(first.done).toBe(false);
@@ -127,8 +131,8 @@ describe("list", () => {
 
   test("does not count a backend that may have lost data during the listing", async () => {
     const { stage, locker } = await startedStage();
-    await stage.wait(locker.acquire("one", { ttlMs: 60_000 }));
-    await stage.wait(locker.acquire("two", { ttlMs: 60_000 }));
+    await stage.wait(locker.acquire("one", { ttlMs: 60_000, keepAlive: false }));
+    await stage.wait(locker.acquire("two", { ttlMs: 60_000, keepAlive: false }));
     const listing = locker.admin.list();
     const keys = listing[Symbol.asyncIterator]();
     await stage.wait(keys.next());

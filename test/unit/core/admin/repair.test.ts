@@ -16,7 +16,7 @@ describe("forceRelease", () => {
   test("deletes the lock everywhere, so that another one gets it, with a larger token", async () => {
     const { stage, locker } = await startedStage();
     const operator = await startedClient(stage);
-    const lease = await stage.wait(locker.acquire("key", { ttlMs: 60_000 }));
+    const lease = await stage.wait(locker.acquire("key", { ttlMs: 60_000, keepAlive: false }));
     const report = await stage.wait(operator.locker.admin.forceRelease("key"));
     expect(report).toEqual({
       key: "key",
@@ -70,7 +70,7 @@ describe("forceRelease", () => {
 
   test("goes on with one backend dead, and rejects when fewer than a quorum confirmed, within two deadlines", async () => {
     const { stage, locker, links } = await startedStage();
-    await stage.wait(locker.acquire("key", { ttlMs: 60_000 }));
+    await stage.wait(locker.acquire("key", { ttlMs: 60_000, keepAlive: false }));
     links[0]?.kill();
     const { backends } = await stage.wait(locker.admin.forceRelease("key"));
     expect(backends.map(({ outcome }) => outcome)).toEqual(["fault", "released", "released"]);
@@ -85,7 +85,7 @@ describe("forceRelease", () => {
 
   test("does nothing for a locker that is configured otherwise, or has a server twice", async () => {
     const { stage, locker } = await startedStage();
-    const lease = await stage.wait(locker.acquire("key", { ttlMs: 60_000 }));
+    const lease = await stage.wait(locker.acquire("key", { ttlMs: 60_000, keepAlive: false }));
     const other = stage.client({ of: [0, 1], maxValidityMs: 50_000 }).locker;
     expect((await stage.error(other.admin.forceRelease("key"))).code).toBe("DEPLOYMENT_MISMATCH");
     expect((await stage.error(other.admin.raiseToken("key", MAX))).code).toBe("DEPLOYMENT_MISMATCH");

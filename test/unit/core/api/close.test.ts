@@ -8,7 +8,7 @@ import { tryWithDetails } from "../../../tools/try-with-details.js";
 describe("close()", () => {
   test("ends a backoff and an attempt in flight with CLOSED", async () => {
     const { stage, ...holder } = await startedStage();
-    await stage.wait(holder.locker.acquire("held", { ttlMs: 60_000 }));
+    await stage.wait(holder.locker.acquire("held", { ttlMs: 60_000, keepAlive: false }));
     const { locker, links } = await startedClient(stage);
     const pausing = locker.acquire("held");
     await stage.time.advance(100);
@@ -28,7 +28,7 @@ describe("close()", () => {
       await startedClient(stage),
       await startedClient(stage),
     ];
-    const lease = await stage.wait(holder.locker.acquire("k", { ttlMs: 60_000 }));
+    const lease = await stage.wait(holder.locker.acquire("k", { ttlMs: 60_000, keepAlive: false }));
     const waits = waiter.locker.acquire("k", { waitMs: 60_000 });
     waits.catch(() => undefined);
     await stage.time.advance(300);
@@ -53,7 +53,7 @@ describe("close()", () => {
         });
       }
       const [holder, waiter] = [await startedClient(stage), await startedClient(stage)];
-      await stage.wait(holder.locker.acquire("data#slot-3", { ttlMs: 60_000 }));
+      await stage.wait(holder.locker.acquire("data#slot-3", { ttlMs: 60_000, keepAlive: false }));
       const waits = wait(waiter.locker, "data#slot-3");
       waits.catch(() => undefined);
       await stage.time.advance(500);
@@ -106,7 +106,7 @@ describe("close()", () => {
 
   test("waits for releases in flight, even if other backends have decided their outcome", async () => {
     const { stage, locker, links } = await startedStage();
-    const lease = await stage.wait(locker.acquire("key", { ttlMs: 60_000 }));
+    const lease = await stage.wait(locker.acquire("key", { ttlMs: 60_000, keepAlive: false }));
     links[2]?.setDelay({ toMs: [500, 500], backMs: [0, 0] });
     expect(await stage.wait(lease.release())).toBe("released");
     await stage.wait(locker.close());
@@ -207,7 +207,7 @@ describe("close({ drainMs })", () => {
 
   test("frees a lock even if its release has to wait for an extension", async () => {
     const { stage, locker, links } = await startedStage();
-    const lease = await stage.wait(locker.acquire("key", { ttlMs: 60_000 }));
+    const lease = await stage.wait(locker.acquire("key", { ttlMs: 60_000, keepAlive: false }));
     for (const link of links) link.setDelay({ toMs: [100, 100], backMs: [100, 100] });
     lease.extend().catch(() => undefined);
     void lease.release();

@@ -52,7 +52,7 @@ test.each([0, 1, 2])("hung backend number %i of three adds 0 ms to acquire and r
 test("a majority that answers after the validity is not believed, and the call gets a fresh lease", async () => {
   const { stage, locker, links, process, events } = await startedStage();
   for (const link of links) link.setDelay({ toMs: [5, 5], backMs: [5, 5] });
-  const acquiring = locker.acquire("key", { ttlMs: 200, waitMs: 1 });
+  const acquiring = locker.acquire("key", { ttlMs: 200, keepAlive: false, waitMs: 1 });
   await stage.time.advance(6);
   // The replies arrive before the deadline's timer fires, but the process reads them too late.
   process.stall(198);
@@ -67,7 +67,7 @@ test("a retry is not blocked by what the previous attempt left behind", async ()
   links[2]?.kill();
   // The earlier attempts met a quarantine, which leaves nothing behind.
   const before = links[0]?.calls.acquire ?? 0;
-  const acquiring = locker.acquire("key", { ttlMs: 60_000, waitMs: 10_000 });
+  const acquiring = locker.acquire("key", { ttlMs: 60_000, keepAlive: false, waitMs: 10_000 });
   await stage.time.advance(500);
   links[1]?.revive();
   expect(await stage.lasting(acquiring)).toBeLessThanOrEqual(250);
@@ -97,7 +97,7 @@ test("the result and the error of a job survive a release that fails, which is r
 test("validity is counted from before the first send, and drift is taken off", async () => {
   const { stage, locker, links } = await startedStage({ driftPpm: 10_000 });
   for (const link of links) link.setDelay({ toMs: [90, 90], backMs: [90, 90] });
-  const lease = await stage.wait(locker.acquire("key", { ttlMs: 1_000 }));
+  const lease = await stage.wait(locker.acquire("key", { ttlMs: 1_000, keepAlive: false }));
   expect(lease.remainingMs).toBe(Math.floor((1_000 * 0.99) / 1.01 - 1 - 180));
 });
 
@@ -130,7 +130,7 @@ test("no failed renewal, release, abort or close leaves a rejection unhandled", 
 // Expiry by a client's clock in the shared store (verrou SQL, redis-semaphore).
 test("a lock lasts by the backend's own clock, however wrong the wall clocks of its clients are", async () => {
   const { stage, ...ahead } = await startedStage({ clock: { wallOffsetMs: 86_400_000 } });
-  await stage.wait(ahead.locker.acquire("key", { ttlMs: 1_000 }));
+  await stage.wait(ahead.locker.acquire("key", { ttlMs: 1_000, keepAlive: false }));
   ahead.process.crash();
   const behind = await startedClient(stage, { clock: { wallOffsetMs: -86_400_000 } });
   await stage.time.advance(600);
@@ -142,7 +142,7 @@ test("a lock lasts by the backend's own clock, however wrong the wall clocks of 
 // An in-memory double differs from the real store: an expired owner frees the next owner's lock (verrou).
 test("the release of an expired lease leaves the next owner's lock alone, with memory backends too", async () => {
   const { stage, ...first } = await startedStage();
-  const expired = await stage.wait(first.locker.acquire("key", { ttlMs: 100 }));
+  const expired = await stage.wait(first.locker.acquire("key", { ttlMs: 100, keepAlive: false }));
   await stage.time.advance(150);
   const second = await startedClient(stage);
   const theirs = await stage.wait(second.locker.acquire("key"));

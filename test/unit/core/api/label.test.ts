@@ -42,7 +42,7 @@ describe("a LOCK_HELD error", () => {
     const { stage, ...holder } = await startedStage({ label: "web-1" });
     const other = await startedClient(stage);
     const since = new Date(holder.process.wallMs());
-    await stage.wait(holder.locker.acquire("key", { ttlMs: 60_000 }));
+    await stage.wait(holder.locker.acquire("key", { ttlMs: 60_000, keepAlive: false }));
     return { stage, since, other };
   }
 
@@ -90,7 +90,7 @@ describe("a LOCK_HELD error", () => {
 
   test("names the holder although it is this process", async () => {
     const { stage, locker } = await startedStage({ label: "web-1" });
-    await stage.wait(locker.acquire("key", { ttlMs: 60_000 }));
+    await stage.wait(locker.acquire("key", { ttlMs: 60_000, keepAlive: false }));
     const refused = locker.acquire("key", { waitMs: 500 }).catch((error: unknown) => error);
     expect(await stage.wait(refused)).toMatchObject({ holder: { label: "web-1" } });
   });

@@ -39,7 +39,7 @@ describe.each([1, 3, 5, 7])("with %i backends", (n) => {
     const acquired = await asked(
       client,
       async () => {
-        lease = await stage.wait(client.locker.acquire("key", { ttlMs: 10_000 }));
+        lease = await stage.wait(client.locker.acquire("key", { ttlMs: 10_000, keepAlive: false }));
       },
       settled,
     );

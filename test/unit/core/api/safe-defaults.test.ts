@@ -66,6 +66,8 @@ async function setUp() {
 describe.each(Object.entries(MANUAL))("a lease from %s", (_, acquire) => {
   test.each([
     [undefined, ["LONG_HOLD"]],
+    [{ ttlMs: 10_000 }, ["LONG_HOLD"]],
+    [{ ttlMs: 2 * MINUTE_MS }, ["LONG_HOLD"]],
     [{ keepAlive: true }, []],
     [{ keepAlive: true, ttlMs: 20_000 }, []],
   ])("with %j lasts until its release, and after ten minutes has warned %j", async (options, expected) => {
@@ -78,7 +80,7 @@ describe.each(Object.entries(MANUAL))("a lease from %s", (_, acquire) => {
     expect(warnings()).toEqual(expected);
   });
 
-  test.each([{ ttlMs: 10_000 }, { keepAlive: false }])(
+  test.each([{ ttlMs: 10_000, keepAlive: false }, { keepAlive: false }])(
     "with %j expires quietly, and warns once if it is then released",
     async (options) => {
       const { locker, wait, time, warnings, lockedKeys } = await setUp();

@@ -95,7 +95,9 @@ describe("createLocker rejects, naming the option, the rule and the value,", () 
     const base = { backends: coarse, system: stage.time.process(), restartGuard: "off" as const };
     expect(thrownBy(() => createLocker({ ...base, ttlMs: 1_000 })).option).toBe("ttlMs");
     const locker = createLocker({ ...base, ttlMs: 5_000 });
-    const error = (await stage.error(locker.acquire("key", { ttlMs: 1_000 }))) as InvalidOptionError;
+    const error = (await stage.error(
+      locker.acquire("key", { ttlMs: 1_000, keepAlive: false }),
+    )) as InvalidOptionError;
     expect(error.code).toBe("INVALID_OPTION");
     expect(error.option).toBe("ttlMs");
   });

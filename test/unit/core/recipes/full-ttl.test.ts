@@ -13,11 +13,13 @@ function started(call: (job: () => Promise<never>) => Promise<unknown>): Promise
   return new Promise((resolve, reject) => void call(() => new Promise(() => resolve())).catch(reject));
 }
 
+const unrenewed = (options: AcquireOptions): AcquireOptions => ({ ...options, keepAlive: false });
+
 const KINDS: Record<string, (locker: Locker, options: AcquireOptions) => Promise<unknown>> = {
-  "one key": (locker, options) => locker.acquire("k", options),
-  "several keys": (locker, options) => locker.acquire(["j", "k"], options),
+  "one key": (locker, options) => locker.acquire("k", unrenewed(options)),
+  "several keys": (locker, options) => locker.acquire(["j", "k"], unrenewed(options)),
   withLock: (locker, options) => started((job) => locker.withLock("k", options, job)),
-  "a permit": (locker, options) => locker.semaphore("k", { permits: 2 }).acquire(options),
+  "a permit": (locker, options) => locker.semaphore("k", { permits: 2 }).acquire(unrenewed(options)),
   "a read": (locker, options) => started((job) => locker.readWriteLock("k").withRead(options, job)),
   "a write": (locker, options) => started((job) => locker.readWriteLock("k").withWrite(options, job)),
 };
@@ -125,7 +127,7 @@ test.each([
 
 test("a member that missed the full TTL gets the lock back after its short one has expired", async () => {
   const { locker, links, time, wait, remainingMs, untilExtensionIsInFlight } = await setUp();
-  const taking = locker.acquire("k", LONG);
+  const taking = locker.acquire("k", unrenewed(LONG));
   await untilExtensionIsInFlight();
   links[0]?.kill();
   await wait(taking);

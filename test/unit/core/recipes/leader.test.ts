@@ -327,7 +327,7 @@ test("a candidate keeps standing after the longest possible wait", async () => {
   standby.process.suspend(monthMs);
   leader.stop.abort();
   await stage.time.advance(monthMs - 1_000);
-  await stage.wait(leader.locker.acquire("scheduler", { ttlMs: 5_000 }));
+  await stage.wait(leader.locker.acquire("scheduler", { ttlMs: 5_000, keepAlive: false }));
   await stage.time.advance(10_000);
   expect(standby.terms).toHaveLength(1);
 });

@@ -33,7 +33,7 @@ async function takenAfterS(stage: Stage, rival: Locker, key = "k"): Promise<numb
 describe("a long lock", () => {
   test("has a lease for its TTL and no longer, and is then free", async () => {
     const { stage, locker, rival } = await started();
-    const lease = await stage.wait(locker.acquire("k", { ttlMs: TTL_MS }));
+    const lease = await stage.wait(locker.acquire("k", { ttlMs: TTL_MS, keepAlive: false }));
     expect(await validForS(stage, lease)).toBe(120);
     expect(lease.signal.aborted).toBe(true);
     expect(await takenAfterS(stage, rival)).toBe(0);
@@ -43,22 +43,22 @@ describe("a long lock", () => {
 
   test("may be one day long with the shortest token retention, but no longer", async () => {
     const { stage, locker } = await started({ tokenRetentionMs: 40_000 });
-    await stage.wait(locker.acquire("k", { ttlMs: DAY_MS }));
+    await stage.wait(locker.acquire("k", { ttlMs: DAY_MS, keepAlive: false }));
     expect((await stage.wait(locker.admin.inspect("k"))).remainingMs).toBeGreaterThan(DAY_MS - 1_000);
-    const { code, message } = await stage.error(locker.acquire("l", { ttlMs: DAY_MS + 1 }));
+    const { code, message } = await stage.error(locker.acquire("l", { ttlMs: DAY_MS + 1, keepAlive: false }));
     expect([code, message]).toEqual(["INVALID_OPTION", expect.stringContaining("86400000")]);
   });
 
   test("outlasts a holder that has crashed, although a waiter keeps asking", async () => {
     const { stage, locker, process, rival } = await started();
-    await stage.wait(locker.acquire("k", { ttlMs: TTL_MS, label: "cart~1:~2" }));
+    await stage.wait(locker.acquire("k", { ttlMs: TTL_MS, keepAlive: false, label: "cart~1:~2" }));
     process.crash();
     expect(await takenAfterS(stage, rival)).toBe(120);
   });
 
   test("is shortened to its TTL and one quarantine after the clocks were set back", async () => {
     const { stage, locker, process, rival } = await started();
-    await stage.wait(locker.acquire("k", { ttlMs: TTL_MS }));
+    await stage.wait(locker.acquire("k", { ttlMs: TTL_MS, keepAlive: false }));
     process.crash();
     stage.aheadMs.fill(-DAY_MS);
     expect(await takenAfterS(stage, rival)).toBe(152);
@@ -74,7 +74,7 @@ describe("a long lock", () => {
 
   test("loses its lease when its holder is cut off, before servers that lost it vote again", async () => {
     const { stage, locker, links, rival } = await started();
-    const lease = await stage.wait(locker.acquire("k", { ttlMs: TTL_MS }));
+    const lease = await stage.wait(locker.acquire("k", { ttlMs: TTL_MS, keepAlive: false }));
     for (const link of links) link.hang();
     for (const backend of stage.memoryBackends.slice(1)) backend.restart("lost");
     await stage.wait(rival.acquire("k", { waitMs: DAY_MS }));
@@ -83,7 +83,7 @@ describe("a long lock", () => {
 
   test("survives a rolling restart, and still ends on time", async () => {
     const { stage, locker, rival } = await started();
-    const lease = await stage.wait(locker.acquire("k", { ttlMs: TTL_MS }));
+    const lease = await stage.wait(locker.acquire("k", { ttlMs: TTL_MS, keepAlive: false }));
     for (const backend of stage.memoryBackends) {
       backend.restart("lost");
       await stage.time.advance(20_000);
@@ -94,7 +94,7 @@ describe("a long lock", () => {
 
   test("is revoked by a forced release", async () => {
     const { stage, locker, rival } = await started();
-    const lease = await stage.wait(locker.acquire("k", { ttlMs: TTL_MS }));
+    const lease = await stage.wait(locker.acquire("k", { ttlMs: TTL_MS, keepAlive: false }));
     await stage.time.advance(50_000);
     await stage.wait(rival.admin.forceRelease("k"));
     expect(await validForS(stage, lease)).toBeLessThanOrEqual(10);
@@ -103,7 +103,7 @@ describe("a long lock", () => {
 
   test("can be acquired again after a lost lease, by following the error's advice", async () => {
     const { stage, locker, process } = await started();
-    const lease = await stage.wait(locker.acquire("k", { ttlMs: DAY_MS }));
+    const lease = await stage.wait(locker.acquire("k", { ttlMs: DAY_MS, keepAlive: false }));
     process.stall(40_000);
     await stage.time.advance(41_000);
     expect(() => lease.assertHeld()).toThrow("release the lease, and acquire the lock again");
@@ -114,7 +114,7 @@ describe("a long lock", () => {
 
   test("gives up on a confirmation in time to retry it, even with a low maxValidityMs", async () => {
     const { stage, locker, links } = await started({ ttlMs: 1_000, maxValidityMs: 2_000 });
-    const lease = await stage.wait(locker.acquire("k", { ttlMs: TTL_MS }));
+    const lease = await stage.wait(locker.acquire("k", { ttlMs: TTL_MS, keepAlive: false }));
     for (const link of links) link.hang();
     await stage.time.advance(900);
     expect(lease.remainingMs).toBeGreaterThan(0);
@@ -126,7 +126,7 @@ describe("a long lock", () => {
 
   test("explains why assertHeld can't promise its whole TTL", async () => {
     const { stage, locker } = await started();
-    const lease = await stage.wait(locker.acquire("k", { ttlMs: TTL_MS }));
+    const lease = await stage.wait(locker.acquire("k", { ttlMs: TTL_MS, keepAlive: false }));
     expect(() => lease.assertHeld(60_000)).toThrow(/maxValidityMs limits every lease to 29\.\ds/);
   });
 });
@@ -138,7 +138,7 @@ describe("extending a long lock", () => {
     ["never shortens it", 50_000, 5_000, 70],
   ])("%s", async (_, afterMs, ttlMs, leftS) => {
     const { stage, locker, rival } = await started();
-    const lease = await stage.wait(locker.acquire("k", { ttlMs: TTL_MS }));
+    const lease = await stage.wait(locker.acquire("k", { ttlMs: TTL_MS, keepAlive: false }));
     await stage.time.advance(afterMs);
     await stage.wait(lease.extend({ ttlMs }));
     expect(await validForS(stage, lease)).toBe(leftS);
@@ -150,28 +150,30 @@ describe("extending a long lock", () => {
     [TTL_MS, TTL_MS],
   ])("from %i ms is limited to %i ms, and the error says what to do instead", async (ttlMs, limitMs) => {
     const { stage, locker } = await started();
-    const lease = await stage.wait(locker.acquire("k", { ttlMs }));
+    const lease = await stage.wait(locker.acquire("k", { ttlMs, keepAlive: false }));
     await stage.wait(lease.extend({ ttlMs: limitMs }));
     const { code, message } = await stage.error(lease.extend({ ttlMs: limitMs + 1 }));
     expect(code).toBe("INVALID_OPTION");
-    expect(message).toMatch(
-      new RegExp(`at most ${limitMs} .* keepAlive: true and don't call extend.* minHoldMs`),
-    );
+    expect(message).toMatch(new RegExp(`at most ${limitMs} .* automatic renewal.* minHoldMs`));
   });
 });
 
 describe("a long TTL", () => {
   test("ends on time for several keys, counted from when the last one was free", async () => {
     const { stage, locker, rival } = await started();
-    await stage.wait(rival.acquire("b", { ttlMs: 45_000 }));
-    const lease = await stage.wait(locker.acquire(["a", "b"], { ttlMs: TTL_MS, waitMs: 60_000 }));
+    await stage.wait(rival.acquire("b", { ttlMs: 45_000, keepAlive: false }));
+    const lease = await stage.wait(
+      locker.acquire(["a", "b"], { ttlMs: TTL_MS, keepAlive: false, waitMs: 60_000 }),
+    );
     expect(await validForS(stage, lease)).toBe(120);
     expect(await takenAfterS(stage, rival, "a")).toBe(0);
   });
 
   test("ends on time for a permit", async () => {
     const { stage, locker } = await started();
-    const lease = await stage.wait(locker.semaphore("s", { permits: 20 }).acquire({ ttlMs: TTL_MS }));
+    const lease = await stage.wait(
+      locker.semaphore("s", { permits: 20 }).acquire({ ttlMs: TTL_MS, keepAlive: false }),
+    );
     expect(await validForS(stage, lease)).toBe(120);
   });
 

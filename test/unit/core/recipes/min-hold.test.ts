@@ -108,7 +108,7 @@ test("a holder whose lock was taken over doesn't shorten its successor's", async
   await stage.wait(
     locker.withLock("k", { minHoldMs: 1_000 }, async () => {
       await rival.admin.forceRelease("k");
-      await rival.acquire("k", { ttlMs: 20_000 });
+      await rival.acquire("k", { ttlMs: 20_000, keepAlive: false });
     }),
   );
   expect(await isHeldAt(19_000)).toBe(true);

@@ -164,7 +164,7 @@ test("the option must be true or false, and belongs to withLock", async () => {
 test("an inner call doesn't start if the lease that it borrows is lost while it waits for another key", async () => {
   const { stage, locker } = await start();
   const other = await startedClient(stage);
-  await stage.wait(other.locker.acquire("b", { ttlMs: 1_500 }));
+  await stage.wait(other.locker.acquire("b", { ttlMs: 1_500, keepAlive: false }));
   let hasStarted = false;
   const job = locker.withLock("a", REENTRANT, async () => {
     const inner = locker.withLock(["a", "b"], REENTRANT, () => (hasStarted = true));

@@ -55,7 +55,7 @@ test("a call that gets none of many permits is one refusal, under the name of th
   const [holder, client] = await two(stage);
   const permits = { permits: 9 };
   const held = Array.from({ length: 9 }, () =>
-    holder.locker.semaphore("jobs", permits).acquire({ ttlMs: 60_000 }),
+    holder.locker.semaphore("jobs", permits).acquire({ ttlMs: 60_000, keepAlive: false }),
   );
   await stage.wait(Promise.all(held));
   const seen = watch(client);

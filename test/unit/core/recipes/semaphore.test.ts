@@ -36,7 +36,9 @@ async function member(stage: Stage, permits: number): Promise<Endpoint> {
 }
 
 function all(stage: Stage, { semaphore }: Endpoint, permits: number): Promise<readonly PermitLease[]> {
-  const acquired = Array.from({ length: permits }, () => semaphore.acquire({ ttlMs: 60_000 }));
+  const acquired = Array.from({ length: permits }, () =>
+    semaphore.acquire({ ttlMs: 60_000, keepAlive: false }),
+  );
   return stage.wait(Promise.all(acquired));
 }
 
@@ -87,7 +89,7 @@ describe("a semaphore", () => {
     const leases = await all(stage, a, 4);
     // All answers arrive in one turn, so several permits are won before the others are given up.
     for (const link of [...a.links, ...b.links]) link.setDelay({ toMs: [0, 0], backMs: [0, 0] });
-    const waiting = b.semaphore.acquire({ waitMs: 50_000, ttlMs: 60_000 });
+    const waiting = b.semaphore.acquire({ waitMs: 50_000, ttlMs: 60_000, keepAlive: false });
     await stage.time.advance(100);
     for (const lease of leases) void lease.release();
     const { permit } = await stage.wait(waiting);
@@ -118,7 +120,7 @@ describe("a semaphore", () => {
     /** Each caller makes its own semaphore object, as a request handler does. */
     async function admitted(stage: Stage, callers: readonly Client["locker"][]): Promise<number> {
       const calls = callers.map((locker) =>
-        locker.semaphore("calls", { permits: 50 }).acquire({ waitMs, ttlMs: 60_000 }),
+        locker.semaphore("calls", { permits: 50 }).acquire({ waitMs, ttlMs: 60_000, keepAlive: false }),
       );
       const results = await stage.wait(Promise.allSettled(calls));
       return results.filter(({ status }) => status === "fulfilled").length;
@@ -317,7 +319,7 @@ test("refuses nobody while permits are free, although the gate's holder has died
   const [holder, dead] = await two(stage, 50);
   const { semaphore } = await member(stage, 50);
   const held = await all(stage, holder, 50);
-  void dead.semaphore.acquire({ ttlMs: 30_000 });
+  void dead.semaphore.acquire({ ttlMs: 30_000, keepAlive: false });
   await stage.time.advance(200);
   dead.process.crash();
   for (const lease of held.slice(0, 3)) void lease.release();
@@ -459,7 +461,7 @@ describe("the waiters of one locker", () => {
     const { signal, abort } = controller();
     const storage = new AsyncLocalStorage<number>();
     const aborted = semaphore.acquire({ signal }).catch((error: unknown) => error);
-    const calls = [{}, {}, { ttlMs: 500, label: "brief" }].map((options, i) =>
+    const calls = [{}, {}, { ttlMs: 500, keepAlive: false, label: "brief" }].map((options, i) =>
       storage.run(i, () => semaphore.acquire(options)),
     );
     await stage.time.advance(100);

@@ -132,7 +132,7 @@ describe("several keys", () => {
       ["a", 100],
       ["b", 1_000],
     ] as const)
-      await stage.wait(other.locker.acquire(key, { ttlMs }));
+      await stage.wait(other.locker.acquire(key, { ttlMs, keepAlive: false }));
     void locker.acquire(["a", "b", "c"]);
     await stage.time.advance(50);
     const before = await stage.session(0).inspect("c");
@@ -152,7 +152,7 @@ describe("several keys", () => {
 
     test.each([0, 1, 2])("a call gets its keys although member %i begins to hang", async (i) => {
       const { stage, other, client } = await behindOlderCalls();
-      await stage.wait(other.locker.acquire("a", { ttlMs: 300 }));
+      await stage.wait(other.locker.acquire("a", { ttlMs: 300, keepAlive: false }));
       const call = client.locker.acquire(["a", "b"], { waitMs: 5_000 });
       await stage.time.advance(120);
       client.links[i]?.setDelay({ toMs: [60_000, 60_000], backMs: [1, 1] });
@@ -166,7 +166,7 @@ describe("several keys", () => {
       const { stage, other, client } = await behindOlderCalls();
       client.links[i]?.setDelay({ toMs: [0, 0], backMs: [0, 0] });
       await stage.session(i).acquire({ key: "a", owner: "orphan", ttlMs: 10_000, proposal: 1n });
-      await stage.wait(other.locker.acquire("a", { ttlMs: 300 }));
+      await stage.wait(other.locker.acquire("a", { ttlMs: 300, keepAlive: false }));
 
       const before = stage.time.trueMs();
       await stage.wait(client.locker.acquire(["a", "b"], { waitMs: 5_000 }));
@@ -208,7 +208,9 @@ describe("several keys", () => {
     for (let waitMs = 30; waitMs < 200; waitMs += 2) {
       const keys = ["a", "b", "c"].map((key) => `${key}${waitMs}`);
       await stage.wait(
-        Promise.any(rivals.map(({ locker }) => locker.acquire(keys, { waitMs, ttlMs: 5_000 }))),
+        Promise.any(
+          rivals.map(({ locker }) => locker.acquire(keys, { waitMs, ttlMs: 5_000, keepAlive: false })),
+        ),
       );
       await stage.time.advance(1_000);
     }
@@ -220,9 +222,9 @@ describe("several keys", () => {
       const [other, { locker, links }] = [await nearbyClient(stage), await nearbyClient(stage, 10)];
       void other.locker.withLock("a", () => stage.time.sleep(100));
       void stage.time.sleep(hangsAtMs).then(() => links[0]?.hang());
-      expect(await stage.lasting(locker.acquire(["a", "b"], { waitMs: 300, ttlMs: 30_000 }))).toBeLessThan(
-        5_400,
-      );
+      expect(
+        await stage.lasting(locker.acquire(["a", "b"], { waitMs: 300, ttlMs: 30_000, keepAlive: false })),
+      ).toBeLessThan(5_400);
     }
   });
 
@@ -309,7 +311,7 @@ describe("several keys", () => {
       const stage = createStage({ n: 1 });
       const [other, client] = [await nearbyClient(stage), await nearbyClient(stage, 45)];
       void other.locker.withLock("b", () => stage.time.sleep(400));
-      const acquiring = client.locker.acquire(["a", "b"], { ttlMs: 500, waitMs: 10_000 });
+      const acquiring = client.locker.acquire(["a", "b"], { ttlMs: 500, keepAlive: false, waitMs: 10_000 });
       await stage.time.advance(stallAtMs);
       client.process.stall(520);
       (await stage.wait(acquiring)).assertHeld();
@@ -339,6 +341,7 @@ describe("several keys", () => {
     const waiting = client.locker.acquire(["a", "b", "c"], {
       waitMs: 20_000,
       ttlMs: 30_000,
+      keepAlive: false,
       signal: stop.signal,
     });
     waiting.catch(() => undefined);

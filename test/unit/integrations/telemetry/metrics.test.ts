@@ -86,7 +86,7 @@ test("every call that gets no lock is counted with its reason", async () => {
   const stage = createStage();
   const [holder, client] = [await startedClient(stage), await startedClient(stage)];
   const scrape = measured(client);
-  await stage.wait(holder.locker.acquire("a", { ttlMs: 60_000 }));
+  await stage.wait(holder.locker.acquire("a", { ttlMs: 60_000, keepAlive: false }));
   const aborted = new AbortController();
   const waits = Promise.allSettled(
     [1, 2].map(() => client.locker.acquire("a", { waitMs: 60_000, signal: aborted.signal })),

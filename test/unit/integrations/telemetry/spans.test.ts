@@ -55,7 +55,7 @@ test("the span of an acquire is as long as its wait", async () => {
   const stage = createStage();
   const [holder, client] = [await startedClient(stage), await startedClient(stage)];
   const { spans } = traced(client);
-  await stage.wait(holder.locker.acquire("a", { ttlMs: 60_000 }));
+  await stage.wait(holder.locker.acquire("a", { ttlMs: 60_000, keepAlive: false }));
   await stage.error(client.locker.acquire("a", { waitMs: 1_500 }));
   const [span] = spans.getFinishedSpans();
   expect((span?.duration[0] ?? 0) + (span?.duration[1] ?? 0) / 1e9).toBeCloseTo(1.5, 1);

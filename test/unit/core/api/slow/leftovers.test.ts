@@ -197,7 +197,7 @@ describe.each(Object.entries(CALLS))("%s", (_, call) => {
 
 const OTHER_CALLS: Readonly<Record<string, (world: World, key: string) => Promise<unknown>>> = {
   "detach and releaseDetached": async ({ locker }, key) =>
-    locker.releaseDetached(await (await locker.acquire(key, { ttlMs: 3_000 })).detach()),
+    locker.releaseDetached(await (await locker.acquire(key, { ttlMs: 3_000, keepAlive: false })).detach()),
   isLocked: ({ locker }, key) => locker.isLocked(key),
   getHolder: ({ locker, other }, key) => other.withLock(key, () => locker.getHolder(key)),
   inspect: ({ locker }, key) => locker.admin.inspect(key),

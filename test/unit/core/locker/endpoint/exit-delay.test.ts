@@ -48,7 +48,7 @@ test("a process may exit as soon as every backend has answered its release", asy
 
 test("a lease keeps the process alive until it ends", async () => {
   const { locker, wait, exitsAfterMs } = await setUp();
-  const lease = await wait(locker.acquire("key", { ttlMs: 10_000 }));
+  const lease = await wait(locker.acquire("key", { ttlMs: 10_000, keepAlive: false }));
   expect(await exitsAfterMs()).toBeGreaterThan(9_000);
   await wait(lease.release());
   expect(await exitsAfterMs()).toBe(0);

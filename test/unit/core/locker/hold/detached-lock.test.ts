@@ -11,7 +11,7 @@ const KEY = "order 42\n☕";
 async function setUp(options: ClientOptions = {}, ttlMs = TTL_MS) {
   const holder = await startedStage(options);
   const { stage, locker } = holder;
-  const lease = await stage.wait(locker.acquire(KEY, { ttlMs }));
+  const lease = await stage.wait(locker.acquire(KEY, { ttlMs, keepAlive: false }));
   const copies = async (): Promise<number> => (await stage.owners(KEY)).filter(Boolean).length;
   return { ...holder, ...stage, lease, copies };
 }
@@ -94,11 +94,12 @@ describe("detach", () => {
     const detach = (lease: unknown): Promise<string> => (lease as Lease).detach();
     for (const call of [
       () => locker.acquire("a").then(detach),
+      () => locker.acquire("e", { ttlMs: TTL_MS }).then(detach),
       () => locker.withLock("b", { ttlMs: TTL_MS }, detach),
-      () => locker.acquire(["c", "d"], { ttlMs: TTL_MS }).then(detach),
+      () => locker.acquire(["c", "d"], { ttlMs: TTL_MS, keepAlive: false }).then(detach),
     ]) {
       const { code, message } = await error(call());
-      expect([code, message]).toEqual(["INVALID_OPTION", expect.stringMatching(/pass ttlMs/i)]);
+      expect([code, message]).toEqual(["INVALID_OPTION", expect.stringMatching(/keepAlive: false/)]);
     }
   });
 });

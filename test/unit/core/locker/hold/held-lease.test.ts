@@ -52,7 +52,9 @@ describe("the loss signal", () => {
   test("comes for many leases of one locker, each at its own expiry", async () => {
     const { stage, locker } = await startedStage();
     for (let i = 0; i < 60; i++) {
-      const lease = await stage.wait(locker.acquire(`key-${i}`, { ttlMs: 50 + 37 * ((i * 7) % 60) }));
+      const lease = await stage.wait(
+        locker.acquire(`key-${i}`, { ttlMs: 50 + 37 * ((i * 7) % 60), keepAlive: false }),
+      );
       const endsAt = stage.time.trueMs() + lease.remainingMs;
       const aborted = abortedAt(stage, lease);
       if (i % 3 === 0) await stage.time.advance(11);
@@ -139,7 +141,7 @@ describe("a process that did not run for a while", () => {
 describe("extend", () => {
   test("counts from just before it was sent, and never shortens the lease", async () => {
     const { stage, locker, links } = await startedStage();
-    const lease = await stage.wait(locker.acquire("key", { ttlMs: 5_000 }));
+    const lease = await stage.wait(locker.acquire("key", { ttlMs: 5_000, keepAlive: false }));
     for (const link of links) link.setDelay({ toMs: [20, 20], backMs: [20, 20] });
     await stage.time.advance(1_000);
     const sentAt = stage.time.trueMs();
@@ -216,7 +218,7 @@ describe("a lease", () => {
 
   test("that is abandoned lets its lock expire, even while an extension is in flight", async () => {
     const { stage, locker, links } = await startedStage();
-    const lease = (await stage.wait(locker.acquire("key", { ttlMs: 1_000 }))) as HeldLease;
+    const lease = (await stage.wait(locker.acquire("key", { ttlMs: 1_000, keepAlive: false }))) as HeldLease;
     const [owner] = await stage.owners("key");
     expect(owner).toBeDefined();
     for (const link of links) link.setDelay({ toMs: [10, 10], backMs: [10, 10] });
@@ -285,7 +287,7 @@ test.each([
   "a lease of one second that is released %i ms after its locker was closed warns of %j",
   async (ms, codes) => {
     const { stage, locker, events } = await startedStage();
-    const lease = await stage.wait(locker.acquire("key", { ttlMs: 1_000 }));
+    const lease = await stage.wait(locker.acquire("key", { ttlMs: 1_000, keepAlive: false }));
     const closing = locker.close();
     await stage.time.advance(ms);
     await stage.wait(Promise.all([closing, lease.release()]));
@@ -305,10 +307,10 @@ describe("a lock that is left to expire", () => {
   const HOUR = 3_600_000;
 
   test.each<[string, (locker: Locker) => Promise<Pick<Lease, "signal" | "release">>]>([
-    ["one key", (locker) => locker.acquire("a", { ttlMs: 500 })],
-    ["a long lock", (locker) => locker.acquire("a", { ttlMs: 150_000 })],
-    ["several keys", (locker) => locker.acquire(["a", "b"], { ttlMs: 500 })],
-    ["a permit", (locker) => locker.semaphore("a", { permits: 2 }).acquire({ ttlMs: 500 })],
+    ["one key", (locker) => locker.acquire("a", { ttlMs: 500, keepAlive: false })],
+    ["a long lock", (locker) => locker.acquire("a", { ttlMs: 150_000, keepAlive: false })],
+    ["several keys", (locker) => locker.acquire(["a", "b"], { ttlMs: 500, keepAlive: false })],
+    ["a permit", (locker) => locker.semaphore("a", { permits: 2 }).acquire({ ttlMs: 500, keepAlive: false })],
   ])("aborts its signal, and only a late release warns: %s", async (_, acquire) => {
     for (const stallMs of [0, 160_000]) {
       const { stage, locker, process, events } = await startedStage();
@@ -327,14 +329,14 @@ describe("a lock that is left to expire", () => {
 
   test("isn't reported as lost when its locker closes", async () => {
     const { stage, locker, events } = await startedStage();
-    const { signal } = await stage.wait(locker.acquire("a", { ttlMs: HOUR }));
+    const { signal } = await stage.wait(locker.acquire("a", { ttlMs: HOUR, keepAlive: false }));
     await stage.wait(locker.close());
     expect([signal.aborted, events("lost")]).toEqual([true, []]);
   });
 
   test.each(["expired", "revoked"])("is reported as lost if it is %s before its TTL", async (reason) => {
     const { stage, locker, links, events } = await startedStage();
-    await stage.wait(locker.acquire("a", { ttlMs: HOUR }));
+    await stage.wait(locker.acquire("a", { ttlMs: HOUR, keepAlive: false }));
     if (reason === "revoked") await stage.wait(locker.admin.forceRelease("a"));
     else for (const link of links) link.kill();
     await stage.time.advance(70_000);
@@ -354,7 +356,7 @@ test("a lease is lost if the warning about its first lock makes a listener close
 test("the remaining time is a whole number, and only 0 once the lease has ended", async () => {
   const stage = createStage({ n: 1 });
   const { locker } = await startedClient(stage);
-  const lease = await stage.wait(locker.acquire("k", { ttlMs: 1_001 }));
+  const lease = await stage.wait(locker.acquire("k", { ttlMs: 1_001, keepAlive: false }));
   expect(await stage.wait(lease.extend())).toSatisfy(Number.isInteger);
 
   await stage.time.advance(lease.remainingMs - 2);

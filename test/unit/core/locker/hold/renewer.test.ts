@@ -24,7 +24,7 @@ describe("automatic renewal", () => {
 
   test("is off in an acquire that has its own ttlMs", async () => {
     const { stage, locker, links } = await startedStage();
-    await stage.wait(locker.acquire("key", { ttlMs: 1_000 }));
+    await stage.wait(locker.acquire("key", { ttlMs: 1_000, keepAlive: false }));
     await stage.time.advance(3_000);
     expect(links[0]?.calls.extend).toBe(0);
   });

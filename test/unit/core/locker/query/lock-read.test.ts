@@ -25,7 +25,7 @@ function writesOf({ links }: Client): number {
 test("names the holder, its token, its start and the time that remains", async () => {
   const { stage, locker } = await startedStage({ label: "editor" });
   const page = stage.client();
-  const lease = await stage.wait(locker.acquire("k", { ttlMs: 10_000 }));
+  const lease = await stage.wait(locker.acquire("k", { ttlMs: 10_000, keepAlive: false }));
   await stage.time.advance(4_000);
 
   expect(await stage.wait(page.locker.isLocked("k"))).toBe(true);
@@ -51,7 +51,9 @@ test("reads the key and the metadata record once on each backend", async () => {
 test("sees a leader, a detached long lock and a permit's own key, but not the name of a semaphore", async () => {
   const { stage, locker } = await startedStage();
   void locker.runAsLeader("leader", {}, forever);
-  await stage.wait((await stage.wait(locker.acquire("order", { ttlMs: 3_600_000 }))).detach());
+  await stage.wait(
+    (await stage.wait(locker.acquire("order", { ttlMs: 3_600_000, keepAlive: false }))).detach(),
+  );
   const permit = await stage.wait(locker.semaphore("pool", { permits: 2 }).acquire());
   await stage.time.advance(70_000);
   const answers = ["leader", "order", permit.key, "pool"].map((key) => locker.isLocked(key));
@@ -62,7 +64,7 @@ describe.each(["kill", "hang"] as const)("after %s", (fault) => {
   test("a minority doesn't delay the answer, even if the lock is only on a bare majority", async () => {
     const { stage, locker, links } = await startedStage({ label: "editor" });
     links[2]?.kill();
-    await stage.wait(locker.acquire("k", { ttlMs: 30_000 }));
+    await stage.wait(locker.acquire("k", { ttlMs: 30_000, keepAlive: false }));
     const page = stage.client();
     page.links[0]?.[fault]();
 
@@ -111,7 +113,7 @@ test("doesn't trust a backend that loses its data between the two requests", asy
   const [first] = stage.memoryBackends;
   const editor = await startedClient(stage);
   editor.links[2]?.kill();
-  await stage.wait(editor.locker.acquire("k", { ttlMs: 30_000 }));
+  await stage.wait(editor.locker.acquire("k", { ttlMs: 30_000, keepAlive: false }));
   for (const link of editor.links) link.kill();
 
   const open = first?.open ?? expect.fail();
@@ -191,7 +193,7 @@ describe("on empty backends", () => {
   test("rejects after a restart of all of them under a holder", async () => {
     const stage = createStage();
     const { locker } = await startedClient(stage, { waitMs: 10_000 });
-    await stage.wait(locker.acquire("k", { ttlMs: 30_000 }));
+    await stage.wait(locker.acquire("k", { ttlMs: 30_000, keepAlive: false }));
     for (const backend of stage.memoryBackends) backend.restart("lost");
     expect((await stage.error(stage.client().locker.isLocked("k"))).code).toBe("QUARANTINED");
   });

@@ -77,6 +77,8 @@ test.each([
   async (ttlMs, waitMs) => {
     const { stage, locker } = await restarted();
     await stage.wait(locker.acquire("k", { keepAlive: true }));
-    expect(Math.abs((await stage.lasting(locker.acquire("k", { ttlMs }))) - waitMs)).toBeLessThan(100);
+    expect(
+      Math.abs((await stage.lasting(locker.acquire("k", { ttlMs, keepAlive: false }))) - waitMs),
+    ).toBeLessThan(100);
   },
 );

@@ -14,7 +14,7 @@ describe("a lock that an extension has recreated", () => {
     const [link] = links;
     link?.setDelay({ toMs: [20, 20], backMs: [300, 300] });
     link?.refuse(new BackendError("BACKEND_BUSY", { backend: "b1", detail: "it is still loading its data" }));
-    const lease = await stage.wait(locker.acquire("key", { ttlMs: 10_000 }));
+    const lease = await stage.wait(locker.acquire("key", { ttlMs: 10_000, keepAlive: false }));
     await stage.time.advance(30);
     link?.refuse(undefined);
     link?.setDelay(QUICK);
@@ -37,7 +37,7 @@ describe("a late grant", () => {
     const abort = new AbortController();
     void stage.time.sleep(200).then(() => abort.abort());
     const trying = locker
-      .acquire("key", { ttlMs: 1_000, signal: abort.signal })
+      .acquire("key", { ttlMs: 1_000, keepAlive: false, signal: abort.signal })
       .catch(() => ({ acquired: false }));
     await stage.time.advance(1);
     return { stage, links, trying };
@@ -47,7 +47,7 @@ describe("a late grant", () => {
   async function slowGrant() {
     const { stage, locker, links } = await startedStage();
     links[0]?.setDelay(SLOW);
-    const acquiring = locker.acquire("key", { ttlMs: 10_000 });
+    const acquiring = locker.acquire("key", { ttlMs: 10_000, keepAlive: false });
     await stage.time.advance(1);
     links[0]?.setDelay(QUICK);
     const lease = await stage.wait(acquiring);
@@ -160,7 +160,7 @@ describe("a late grant", () => {
   test("is released after the connection broke, when the backend is back", async () => {
     const { stage, locker, links } = await startedStage();
     for (const link of links) link.setDelay({ toMs: [5, 5], backMs: [100, 100] });
-    const trying = tryWithDetails(locker, "key", { ttlMs: 10_000 });
+    const trying = tryWithDetails(locker, "key", { ttlMs: 10_000, keepAlive: false });
     await stage.time.advance(50);
     for (const link of links) link.kill();
     expect(await stage.wait(trying)).toMatchObject({ acquired: false });
@@ -234,7 +234,7 @@ describe("an acquire that a busy server executes after its connection is gone", 
 
   test("keeps the long lock of a lease that was lost but not released", async () => {
     const { stage, locker, links } = await busyServer(1, "BACKEND_DISCONNECTED", 100, 2_000);
-    const lease = await stage.wait(locker.acquire("key", { ttlMs: 3_600_000 }));
+    const lease = await stage.wait(locker.acquire("key", { ttlMs: 3_600_000, keepAlive: false }));
     await stage.time.advance(200);
     links[0]?.kill();
     await stage.time.advance(3_000);
@@ -262,7 +262,7 @@ describe("a late extension", () => {
     // This backend grants, but its reply is lost. It has never confirmed the lease, so the lock may be
     // recreated there.
     links[0]?.loseReplies(1);
-    const lease = await stage.wait(locker.acquire("key", { ttlMs: 10_000 }));
+    const lease = await stage.wait(locker.acquire("key", { ttlMs: 10_000, keepAlive: false }));
     links[0]?.loseReplies(0);
     links[0]?.setDelay(SLOW);
     await stage.wait(lease.extend());
@@ -278,7 +278,7 @@ describe("a late extension", () => {
     const { stage, locker, links } = await startedStage({ ttlMs: 1_000, maxValidityMs: 2_000 });
     // The acquire never reaches this backend, so an extension may create the lock there.
     links[0]?.setDelay({ toMs: [1e9, 1e9], backMs: [1, 1] });
-    const lease = await stage.wait(locker.acquire("key", { ttlMs: 3_600_000 }));
+    const lease = await stage.wait(locker.acquire("key", { ttlMs: 3_600_000, keepAlive: false }));
     links[0]?.setDelay({ toMs: [5, 5], backMs: [150, 150] });
     await stage.wait(lease.extend());
     (lease as HeldLease).lose("expired");
@@ -297,7 +297,7 @@ describe("a late extension", () => {
     const [link] = links;
     // Its request is lost.
     link?.setDelay({ toMs: [1e9, 1e9], backMs: [1, 1] });
-    const lease = await stage.wait(locker.acquire("key", { ttlMs: 10_000 }));
+    const lease = await stage.wait(locker.acquire("key", { ttlMs: 10_000, keepAlive: false }));
     for (const arrivesMs of [300, 320]) {
       link?.setDelay({ toMs: [arrivesMs, arrivesMs], backMs: [1, 1] });
       await stage.wait(lease.extend());
@@ -361,7 +361,7 @@ test("a grant that arrives while the locker is closing is released", async () =>
   const { stage, locker, links } = await startedStage();
   const controller = new AbortController();
   for (const link of links) link.setDelay({ toMs: [500, 500], backMs: [1, 1] });
-  const acquiring = locker.acquire("key", { ttlMs: 10_000, signal: controller.signal });
+  const acquiring = locker.acquire("key", { ttlMs: 10_000, keepAlive: false, signal: controller.signal });
   await stage.time.advance(10);
   for (const link of links) link.setDelay(QUICK);
   controller.abort();

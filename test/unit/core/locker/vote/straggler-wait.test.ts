@@ -25,7 +25,7 @@ test.each([1_000, 10_000, 60_000])(
 test("a key is reserved for dead waiters for at most a second and a half", async () => {
   const stage = createStage();
   const [holder, next] = [await startedClient(stage), await startedClient(stage)];
-  const lease = await stage.wait(holder.locker.acquire("hot", { ttlMs: 60_000 }));
+  const lease = await stage.wait(holder.locker.acquire("hot", { ttlMs: 60_000, keepAlive: false }));
   for (let i = 0; i < 50; i++) {
     const dead = stage.client();
     dead.locker.acquire("hot", { waitMs: 3_600_000 }).catch(() => undefined);

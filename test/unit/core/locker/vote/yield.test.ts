@@ -24,7 +24,7 @@ function setRoundTrips(client: Client, roundTripsMs: readonly number[]): void {
 }
 
 async function tries(stage: Stage, client: Client, key: string): Promise<boolean> {
-  return (await stage.wait(tryWithDetails(client.locker, key, { ttlMs: 10_000 }))).acquired;
+  return (await stage.wait(tryWithDetails(client.locker, key, { ttlMs: 10_000, keepAlive: false }))).acquired;
 }
 
 describe("an attempt that two of three backends would grant, and the first one refuses", () => {
@@ -46,7 +46,7 @@ describe("an attempt that two of three backends would grant, and the first one r
     const { stage, ...client } = await startedStage();
     setRoundTrips(client, [4, 5, 6]);
     await heldOnFirst(stage, "k");
-    const attempt = tryWithDetails(client.locker, "k", { ttlMs: 10_000 });
+    const attempt = tryWithDetails(client.locker, "k", { ttlMs: 10_000, keepAlive: false });
     await stage.time.advance(1);
     client.process.stall(300);
     expect((await stage.wait(attempt)).acquired).toBe(true);
@@ -61,11 +61,13 @@ describe("an attempt that two of three backends would grant, and the first one r
     const client = isNew ? stage.client({ ttlMs: 10_000 }) : started;
     setRoundTrips(client, [4, 5, 6]);
     client.links[2]?.hang();
-    const attempt = tryWithDetails(client.locker, "k", { ttlMs: 10_000 });
+    const attempt = tryWithDetails(client.locker, "k", { ttlMs: 10_000, keepAlive: false });
     expect(await stage.lasting(attempt)).toBeLessThan(isNew ? 1_200 : 250);
     expect((await attempt).acquired).toBe(false);
     // The backend has already been silent for so long that nobody waits for it.
-    expect(await stage.lasting(tryWithDetails(client.locker, "k", { ttlMs: 10_000 }))).toBeLessThan(150);
+    expect(
+      await stage.lasting(tryWithDetails(client.locker, "k", { ttlMs: 10_000, keepAlive: false })),
+    ).toBeLessThan(150);
   });
 });
 

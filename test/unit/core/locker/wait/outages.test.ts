@@ -45,7 +45,7 @@ describe.each(Object.entries(CALLS))("%s", (_name, call) => {
 test("a lock is still reported as held if one server is down, and the second refusal is slow", async () => {
   const { stage, hosts } = await twoHosts();
   const [holder, { locker, links }] = hosts;
-  await stage.wait(holder.locker.acquire("k", { ttlMs: 30_000 }));
+  await stage.wait(holder.locker.acquire("k", { ttlMs: 30_000, keepAlive: false }));
   links[0]?.kill();
   links[1]?.setDelay({ toMs: [200, 200], backMs: [200, 200] });
   expect(await stage.wait(locker.tryWithLock("k", { ttlMs: 30_000 }, job))).toBeUndefined();
@@ -73,11 +73,11 @@ test.each(["withLock", "reader"])(
 test("overlapping calls stop passing on a refusal from before an outage", async () => {
   const { stage, hosts } = await twoHosts();
   const [holder, waiter] = hosts;
-  await stage.wait(holder.locker.acquire("k", { ttlMs: 30_000 }));
+  await stage.wait(holder.locker.acquire("k", { ttlMs: 30_000, keepAlive: false }));
   async function callFor(ms: number): Promise<readonly Promise<unknown>[]> {
     const calls = [];
     for (let atMs = 0; atMs < ms; atMs += 50) {
-      calls.push(codeOf(waiter.locker.acquire("k", { waitMs: 500, ttlMs: 30_000 })));
+      calls.push(codeOf(waiter.locker.acquire("k", { waitMs: 500, ttlMs: 30_000, keepAlive: false })));
       await stage.time.advance(50);
     }
     return calls;

@@ -77,7 +77,9 @@ test.each(
   "one of $callers new processes wins a split vote while a backend hangs (ttlMs $ttlMs, waitMs $waitMs)",
   async ({ callers, ...options }) => {
     const seeds = await failingSeeds((stage) =>
-      hasWinner(stage, createRivals(stage, callers, LAN), ({ locker }) => locker.acquire("job", options)),
+      hasWinner(stage, createRivals(stage, callers, LAN), ({ locker }) =>
+        locker.acquire("job", { ...options, keepAlive: false }),
+      ),
     );
     expect(seeds).toEqual([]);
   },
@@ -91,7 +93,7 @@ test.each([
   async ({ ttlMs, ...roundTrips }) => {
     const seeds = await failingSeeds((stage) =>
       hasWinner(stage, createRivals(stage, 2, roundTrips), ({ locker }) =>
-        locker.acquire("job", { ttlMs, waitMs: 0 }),
+        locker.acquire("job", { ttlMs, keepAlive: false, waitMs: 0 }),
       ),
     );
     expect(seeds).toEqual([]);

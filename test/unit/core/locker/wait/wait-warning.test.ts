@@ -54,7 +54,7 @@ test.each([
   const warnings = captureWarnings(/^LONG_WAIT/);
   const backends = [memory({ clock: time.backendClock() })];
 
-  await time.until(createLocker({ backends }).acquire("k", { ttlMs: 30_000 }), LIMIT);
+  await time.until(createLocker({ backends }).acquire("k", { ttlMs: 30_000, keepAlive: false }), LIMIT);
   const waiting = createLocker({ backends }).acquire("k", { waitMs: 20_000 });
   await expect(time.until(waiting, LIMIT)).rejects.toMatchObject({ code: "LOCK_HELD" });
   expect(warnings).toEqual(expected);
@@ -70,7 +70,7 @@ test("a wait for a full semaphore doesn't advise reentrancy, although this proce
     permits: 2,
   });
 
-  for (let i = 0; i < 2; i++) await time.until(encoders.acquire({ ttlMs: 30_000 }), LIMIT);
+  for (let i = 0; i < 2; i++) await time.until(encoders.acquire({ ttlMs: 30_000, keepAlive: false }), LIMIT);
   await expect(time.until(encoders.acquire({ waitMs: 20_000 }), LIMIT)).rejects.toMatchObject({
     code: "LOCK_HELD",
   });

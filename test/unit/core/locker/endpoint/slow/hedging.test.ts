@@ -223,7 +223,7 @@ describe("an attempt on nearby backends", () => {
       const stage = createStage();
       const client = await hedgingClient(stage, options);
       client.links[hung]?.hang();
-      const acquiring = client.locker.acquire("key", { ttlMs: 500 });
+      const acquiring = client.locker.acquire("key", { ttlMs: 500, keepAlive: false });
       await stage.time.advance(0.5);
       client.process.stall(120);
       await stage.wait(acquiring);
@@ -251,7 +251,9 @@ describe("an attempt on nearby backends", () => {
   test("defers no backend if there is too little time to ask it later", async () => {
     const stage = createStage();
     const client = await hedgingClient(stage, options);
-    const counts = await askedBy(client, () => stage.wait(client.locker.acquire("key", { ttlMs: 70 })));
+    const counts = await askedBy(client, () =>
+      stage.wait(client.locker.acquire("key", { ttlMs: 70, keepAlive: false })),
+    );
     expect(counts).toEqual([1, 1, 1]);
   });
 
@@ -352,7 +354,7 @@ test("a member that is asked late, because the process was stalled, still has ti
   client.links[usual.indexOf(1)]?.hang();
   client.links[usual.indexOf(0)]?.setDelay({ toMs: [50, 50], backMs: [50, 50] });
 
-  const acquiring = client.locker.acquire("key", { ttlMs: 2_000 });
+  const acquiring = client.locker.acquire("key", { ttlMs: 2_000, keepAlive: false });
   await stage.time.advance(0);
   client.process.stall(renewalAllowanceMs(2_000) - 50);
   await stage.wait(acquiring);
