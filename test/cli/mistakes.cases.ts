@@ -67,7 +67,7 @@ const ON_REDIS: readonly Mistake[] = [
   {
     name: "a wrong port",
     make: async ({ url, port }) => ({ url: url.replace(String(port), String(await freePort())) }),
-    says: /ECONNREFUSED.*; check that the server is running and reachable, and not overloaded$/,
+    says: /ECONNREFUSED.*\. Check that the server is running and reachable, and not overloaded$/,
   },
   {
     name: "the port of a web server",
@@ -88,7 +88,7 @@ const ON_REDIS: readonly Mistake[] = [
   {
     name: "TLS on a port without it",
     make: ({ url }) => ({ url: url.replace("redis:", "rediss:") }),
-    says: /that port does not use TLS: correct the port, or disable TLS\)$/,
+    says: /that port does not use TLS: correct the port, or disable TLS$/,
   },
   {
     name: "an expired certificate",
@@ -101,7 +101,7 @@ const ON_REDIS: readonly Mistake[] = [
       const renewed = { key: readFileSync(pem("server.key")), cert: readFileSync(pem("server.pem")) };
       return { url, fix: () => secure.setSecureContext(renewed) };
     },
-    says: /renew the server's certificate\)$/,
+    says: /Renew the server's certificate$/,
   },
   {
     name: "a wrong password",
@@ -111,7 +111,7 @@ const ON_REDIS: readonly Mistake[] = [
       await setPassword("right")();
       return { url: server.url.replace("//", "//app:wrong@"), fix: setPassword("wrong") };
     },
-    says: /wrong username or password.*; check the username and password$/,
+    says: /wrong username or password.*\. Check the username and password$/,
   },
   {
     name: "a wrong password of one new server of three",
@@ -122,7 +122,7 @@ const ON_REDIS: readonly Mistake[] = [
         [server.url.replace("//", `//${login}@`), ...others.map(({ url }) => url)].join();
       return { url: three("app:wrong"), correct: three("app:right") };
     },
-    says: /wrong username or password.*; check the username and password$/,
+    says: /wrong username or password.*\. Check the username and password$/,
   },
   {
     name: "a replica",
@@ -130,7 +130,7 @@ const ON_REDIS: readonly Mistake[] = [
       const replica = await started("redis-7", { args: ["--replicaof", "127.0.0.1", String(server.port)] });
       return { url: replica.url };
     },
-    says: /read-only replica.*; .*one address that always leads to the primary/,
+    says: /read-only replica.*\. .*one address that always leads to the primary/,
   },
   {
     name: "a server that waits for replicas",
@@ -138,12 +138,12 @@ const ON_REDIS: readonly Mistake[] = [
     make: ({ port }) => ({
       fix: () => respCall({ port, timeoutMs: 5_000 }, ["CONFIG", "SET", "min-replicas-to-write", "0"]),
     }),
-    says: /start its replicas, or lower min-replicas-to-write\)$/,
+    says: /Start its replicas, or lower min-replicas-to-write$/,
   },
   {
     name: "a database that the server does not have",
     make: ({ url }) => ({ url: `${url}/99` }),
-    says: /it has no such database .*create it, or correct the address\)$/,
+    says: /it has no such database .*Create it, or correct the address$/,
   },
   {
     name: "a server of a Redis Cluster",
@@ -155,7 +155,7 @@ const ON_REDIS: readonly Mistake[] = [
     name: "a Sentinel or a proxy, which know no scripts",
     args: ["--rename-command", "EVAL", "x", "--rename-command", "EVALSHA", "y"],
     make: async (_, started) => ({ correct: (await started("redis-7")).url }),
-    says: /: it does not support scripts \(ERR unknown command 'eval(sha)?'\) \(connect to the server directly, .*\)$/,
+    says: /it does not support scripts \(ERR unknown command 'eval(sha)?'\)\)\. Connect to the server directly, /,
   },
   {
     name: "a user who may not run scripts",
@@ -165,7 +165,7 @@ const ON_REDIS: readonly Mistake[] = [
       await allow("-@scripting")();
       return { url: server.url.replace("//", "//app:pw@"), fix: allow("+@scripting") };
     },
-    says: /no permissions to run the 'eval(sha)?' command\)\. .*ACL SETUSER NAME \+eval \+evalsha /,
+    says: /no permissions to run the 'eval(sha)?' command\)\)\. .*ACL SETUSER NAME \+eval \+evalsha /,
   },
   {
     name: "a full disk",
@@ -182,13 +182,13 @@ const ON_REDIS: readonly Mistake[] = [
       );
       return { fix: () => redisCall(server, "CONFIG", "SET", "stop-writes-on-bgsave-error", "no") };
     },
-    says: /perhaps because the disk is full.*; free memory or disk space on the server; .*tokenRetention/,
+    says: /perhaps because the disk is full.*\. Free memory or disk space on the server; .*tokenRetention/,
   },
   {
     name: "a server that is out of memory",
     args: ["--maxmemory", "1"],
     make: (server) => ({ fix: () => redisCall(server, "CONFIG", "SET", "maxmemory", "0") }),
-    says: /out of memory.*; free memory or disk space on the server; .*tokenRetention/,
+    says: /out of memory.*\. Free memory or disk space on the server; .*tokenRetention/,
   },
   {
     name: "a server that accepts connections and says nothing",
@@ -196,7 +196,7 @@ const ON_REDIS: readonly Mistake[] = [
       await server.freeze();
       return { fix: () => server.thaw() };
     },
-    says: /; check that the server is running and reachable, and not overloaded$/,
+    says: /\. Check that the server is running and reachable, and not overloaded$/,
   },
   {
     name: "a server that is too slow for writes",
@@ -204,7 +204,7 @@ const ON_REDIS: readonly Mistake[] = [
       await redisCall(server, "CLIENT", "PAUSE", "600000", "WRITE");
       return { fix: () => redisCall(server, "CLIENT", "UNPAUSE") };
     },
-    says: /; check that the server is running and reachable, and not overloaded$/,
+    says: /\. Check that the server is running and reachable, and not overloaded$/,
   },
   {
     name: "one server under two names",
@@ -222,7 +222,7 @@ const ON_REDIS: readonly Mistake[] = [
       await redisCall(server, "HSET", "ql:{:job}:l", "field", "value");
       return { correct: `${server.url}?prefix=own` };
     },
-    says: /; use a dedicated prefix or table for the locks$/,
+    says: /\. Use a dedicated prefix or table for the locks$/,
     codes: [69, 0],
   },
 ];
@@ -238,12 +238,12 @@ function onSql(
     {
       name: "a database that does not exist",
       make: ({ url }) => ({ url: url.replace(/\/\w+$/, "/nope") }),
-      says: /it has no such database .*create it, or correct the address\)$/,
+      says: /it has no such database .*Create it, or correct the address$/,
     },
     {
       name: "a wrong user name or password",
       make: ({ url }) => ({ url: as(url, "nobody:wrong") }),
-      says: /; check the username and password$/,
+      says: /\. Check the username and password$/,
     },
     {
       name: "a server whose connections are in use",
@@ -262,7 +262,7 @@ function onSql(
         await limit(isPostgres ? 0 : -1)();
         return { url: as(url, "app"), fix: limit(50) };
       },
-      says: /it has reached its connection limit.*; if it persists, stop whatever is keeping the server busy, or raise its limits$/,
+      says: /it has reached its connection limit.*\. If it persists, stop whatever is keeping the server busy, or raise its limits$/,
     },
     {
       name: "a read-only server",
@@ -276,7 +276,7 @@ function onSql(
         await readOnly("on")();
         return { fix: readOnly("off") };
       },
-      says: /read-only.*; .*one address that always leads to the primary/,
+      says: /read-only.*\. .*one address that always leads to the primary/,
     },
   ];
 }
@@ -291,7 +291,7 @@ const MISTAKES: Readonly<Partial<Record<ServerName, readonly Mistake[]>>> = {
         await askPostgres(url, "CREATE ROLE app LOGIN");
         return { url: as(url, "app") };
       },
-      says: /; an administrator can run: CREATE SCHEMA .* TO app$/,
+      says: /\. An administrator can run: CREATE SCHEMA .* TO app$/,
     },
     {
       name: "a restrictive policy",
@@ -306,7 +306,7 @@ const MISTAKES: Readonly<Partial<Record<ServerName, readonly Mistake[]>>> = {
         );
         return { url: as(url, "app"), fix: () => askPostgres(url, `DROP POLICY tenants ON ${table}`) };
       },
-      says: /policy "tenants".*\(drop that policy, or exempt the lock's user from it\)$/,
+      says: /policy "tenants".*Drop that policy, or exempt the lock's user from it$/,
     },
   ],
   mariadb: onSql("mariadb", askMysql),
@@ -314,19 +314,19 @@ const MISTAKES: Readonly<Partial<Record<ServerName, readonly Mistake[]>>> = {
     {
       name: "a chroot that is not there",
       make: ({ url }) => ({ url: `${url}/app/locks` }),
-      says: /it has no such chroot .*\(create it, or correct the address\)$/,
+      says: /it has no such chroot .*Create it, or correct the address$/,
     },
   ],
   "mongodb-8": [
     {
       name: "the name of another replica set",
       make: ({ url }) => ({ url: `${url}/?replicaSet=other` }),
-      says: /it is not in the replica set other \(correct replicaSet in its address\)$/,
+      says: /it is not in the replica set other\)\. Correct replicaSet in its address$/,
     },
     {
       name: "a wrong password",
       make: ({ url }) => ({ url: url.replace("//", "//nobody:wrong@") }),
-      says: /; check the username and password$/,
+      says: /\. Check the username and password$/,
     },
   ],
   "etcd-3.5": [
@@ -334,19 +334,19 @@ const MISTAKES: Readonly<Partial<Record<ServerName, readonly Mistake[]>>> = {
       name: "a full quota",
       args: ["--quota-backend-bytes", "20000"],
       make: async (_, started) => ({ correct: (await started("etcd-3.5")).url }),
-      says: /database space exceeded\) \(compact, defragment, then `etcdctl alarm disarm`/,
+      says: /database space exceeded\)\)\. Compact, defragment, then `etcdctl alarm disarm`/,
     },
     {
       name: "a server that wants TLS",
       make: async ({ port }) => ({
         url: `etcd://127.0.0.1:${await listening(tlsBefore(port, readFileSync(pem("expired.pem"))))}`,
       }),
-      says: /it may require TLS, or another service may be using that port\)$/,
+      says: /It may require TLS, or another service may be using that port$/,
     },
     {
       name: "TLS on a port without it",
       make: ({ url }) => ({ url: url.replace("etcd:", "etcds:") }),
-      says: /perhaps that port does not use TLS: correct the port, or disable TLS\)$/,
+      says: /Perhaps that port does not use TLS: correct the port, or disable TLS$/,
     },
     {
       name: "a password, though it has none",

@@ -36,8 +36,7 @@ await describeWithServer("redis-7", "with backends down", (server) => {
     for (const command of OPERATOR_COMMANDS) others.push(await finish(cli, command));
 
     expect(skipped).toMatchObject({ code: 0, stderr: "" });
-    const warning =
-      /^quorum-lock: warning: c is unavailable \(2 of 3 voting, 2 needed\): c: .*ECONNREFUSED.*\n$/;
+    const warning = /^quorum-lock: warning \(2 of 3 voting, 2 needed\): c failed .*ECONNREFUSED.*\n$/;
     expect(others).toEqual(
       OPERATOR_COMMANDS.map((command) => ({ command, code: 0, stderr: expect.stringMatching(warning) })),
     );
@@ -56,7 +55,7 @@ await describeWithServer("redis-7", "with backends down", (server) => {
       const lastLine = stderr.trimEnd().split("\n").at(-1);
       expect(code, `${command}: ${stderr}`).toBe(69);
       expect(lastLine, command).toMatch(/no quorum \([01] of 3 voting, 2 needed\)|no quorum for lock/);
-      for (const name of ["b", "c"]) expect(lastLine, command).toMatch(new RegExp(`[:;] ${name}: `));
+      for (const name of ["b", "c"]) expect(stderr, command).toContain(`quorum-lock: ${name}: `);
     }
   });
 });

@@ -78,10 +78,9 @@ await describeWithServer("redis-7", "quorum-lock run under faults", (server) => 
     expect(await run.exited).toBe(76);
     expectGoneInTime("three of five servers killed", run, beats);
     const [early, line] = run.lines().slice(-2);
-    expect(early).toMatch(/locking has stopped: no quorum/);
-    expect(line).toMatch(/no quorum for lock "k"/);
-    for (const each of servers.slice(0, 3))
-      expect(line).toMatch(new RegExp(`127.0.0.1:${each.port}(:|,| and) `));
+    expect(early).toMatch(/no quorum, so locking has stopped/);
+    expect(line).toMatch(/no quorum to renew lock "k"/);
+    for (const each of servers.slice(0, 3)) expect(line).toMatch(new RegExp(`127.0.0.1:${each.port}\\b`));
     // SIGTERM comes first. On a busy machine the watchdog sends one, too.
     expect(run.stdout()).toMatch(/^(SIGTERM\n)+$/);
   });

@@ -15,7 +15,7 @@ await describeWithServer("redis-7", "quorum-lock run that is refused", (server) 
     const url = `redis://:wr%40ng@127.0.0.1:${redis?.port}`;
     const run = cli(["run", "--backend", url, "--key", "k", "--wait", "0", "--", "echo", "ran"]);
     const line = await refusal(run, 69);
-    expect(line).toMatch(/wrong username or password.*check the username and password/);
+    expect(line).toMatch(/wrong username or password.*Check the username and password/);
     expect(line).not.toMatch(/wr(%40|@)ng/);
     await initServers([String(redis?.url)]);
     const right = cli(["run", "--backend", `${redis?.url}?name=only`, "--key", "k", "--", "true"]);
@@ -30,11 +30,11 @@ await describeWithServer("redis-7", "quorum-lock run that is refused", (server) 
     const backends = urls.flatMap((url) => ["--backend", url]);
     const startedMs = performance.now();
     const run = cli(["run", ...backends, "--key", "k", "--wait", "1m", "--", "echo", "ran"]);
-    const line = await refusal(run, 69);
+    expect([await run.exited, run.stdout()]).toEqual([69, ""]);
     expect(performance.now() - startedMs).toBeLessThan(50_000);
     for (const { port } of servers.slice(0, 2))
-      expect(line).toMatch(new RegExp(`127.0.0.1:${port}[^;]*: wrong username`));
-    expect(line).toMatch(/check the username and password$/);
+      expect(run.stderr()).toContain(`127.0.0.1:${port}: wrong username`);
+    expect(run.stderr()).toMatch(/Check the username and password\n$/);
   });
 
   test.concurrent("shows both lists and the remedy, as check does", async ({ cli, redises }) => {

@@ -93,7 +93,7 @@ await describeWithServer("redis-7", "quorum-lock run for several hosts", (server
     }
     expect(await run.exited).toBe(69);
     expect(run.stderr()).toMatch(
-      /waiting for re-election as leader of "k"[^]*check the username and password/,
+      /waiting for re-election as leader of "k"[^]*Check the username and password/,
     );
   });
 

@@ -46,7 +46,7 @@ const CACHES: readonly Cache[] = [
 
 /** The choice that breaks the cache comes last, and each has its price. */
 const CHOICES = /\(1\) move .*SQL database.*\(2\) .*noeviction.*-M.*rejects writes/;
-const NAMED = /evicted keys.*move the locks to a server that isn't a cache, or run quorum-lock check/;
+const NAMED = /evicted keys.*Move the locks to a server that isn't a cache, or run quorum-lock check/;
 
 const resultOf = (locker: Locker): Promise<string> =>
   locker.withLock("k", { waitMs: 0 }, () => "granted").catch((error: Error) => error.message);

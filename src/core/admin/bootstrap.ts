@@ -51,13 +51,14 @@ export async function bootstrapAll(
 
   const { endpoints, servers, system, closing } = core;
   const startedAt = system.now();
-  const noQuorum = (hint: string): NoQuorumError => {
+  const noQuorum = (nextStep?: string): NoQuorumError => {
     const votes: readonly VoteReport[] = completeVotes(
       core,
       endpoints.map((each) => expectedVote(core, each)),
     );
     const waitedMs = elapsedMs(startedAt, system.now());
-    return new NoQuorumError({ key: NAME, votes, attempts: 1, waitedMs, retryAfterMs: undefined }, hint);
+    const known = nextStep === undefined ? {} : { nextStep };
+    return new NoQuorumError({ key: NAME, votes, waitedMs }, known);
   };
   const throwIfStopped = (): void => {
     throwIfInterrupted(closing, NAME, undefined);
@@ -70,14 +71,14 @@ export async function bootstrapAll(
   throwIfStopped();
   const replying = endpoints.filter(({ index }) => answers[index]?.kind === "reply");
   const blank = replying.filter((each) => each.blank !== undefined);
-  if (replying.length < core.quorum) throw noQuorum("a quorum of the backends must respond");
+  if (replying.length < core.quorum) throw noQuorum();
   if (blank.length === replying.length && replying.length < endpoints.length && !force)
-    throw noQuorum(`the backends that respond are blank, but the others may not be; ${FORCE_INIT}`);
+    throw noQuorum(`the backends that respond are blank, but the others may not be: ${FORCE_INIT}`);
 
   await within(system, Infinity, closing, servers.initialize({ force }));
   throwIfStopped();
   if (blank.some((each) => each.blank !== undefined))
-    throw noQuorum("not every backend was stamped: try again");
+    throw noQuorum("not every backend was stamped, so try again");
 
   const initialized = blank.map(({ backend }) => backend.name);
   if (blank.length === 0) return { outcome: "in-use", initialized };

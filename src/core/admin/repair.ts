@@ -54,8 +54,8 @@ export async function forceReleaseEverywhere(core: LockerCore, key: string): Pro
   const votes = changes.map(({ vote }) => vote);
   const released = changes.some(({ answer }) => answer.kind === "reply" && answer.reply);
   core.reporter.emit("forceReleased", () => ({ key, released, votes }));
-  const hint = "the lock may remain on the other backends; retry once they respond";
-  requireQuorum(core, { key, votes }, hint);
+  const nextStep = "the lock may remain on the other backends, so retry once they respond";
+  requireQuorum(core, { key, votes }, nextStep);
 
   const backends = changes.map(({ answer, vote: { backend } }): ForcedRelease => {
     if (answer.kind === "fault") return { backend, outcome: "fault", error: answer.error };
@@ -72,8 +72,9 @@ export async function raiseEverywhere(
   const changes = await change(core, (session, caller) => session.raiseCounter(key, BigInt(token), caller));
   const votes = changes.map(({ vote }) => vote);
   core.reporter.emit("tokenRaised", () => ({ key, token, votes }));
-  const hint = "new tokens may still be lower than the requested value; retry once more backends respond";
-  requireQuorum(core, { key, votes }, hint);
+  const nextStep =
+    "new tokens may still be lower than the requested value, so retry once more backends respond";
+  requireQuorum(core, { key, votes }, nextStep);
 
   const backends = changes.map(({ answer, vote: { backend } }): RaisedCounter => {
     if (answer.kind === "fault") return { backend, outcome: "fault", error: answer.error };
@@ -133,9 +134,9 @@ async function change<T>(
 function requireQuorum(
   core: LockerCore,
   { key, votes }: { readonly key: string; readonly votes: readonly VoteReport[] },
-  hint: string,
+  nextStep: string,
 ): void {
   if (isEnough(core.quorum, votes, ({ vote }) => vote === "confirmed")) return;
   const waitedMs = Math.max(...votes.map(({ elapsedMs }) => elapsedMs));
-  throw new NoQuorumError({ key, votes, attempts: 1, waitedMs, retryAfterMs: undefined }, hint);
+  throw new NoQuorumError({ key, votes, attempts: 1, waitedMs, retryAfterMs: undefined }, { nextStep });
 }

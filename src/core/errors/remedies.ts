@@ -2,7 +2,7 @@
  * What to do about a backend fault. An adapter passes its own advice; this file has the advice that all
  * share.
  */
-import type { BackendFault } from "./details.js";
+import type { BackendErrorCode, BackendFault } from "./details.js";
 
 /** The guides that come with the package, as seen from the user's project. */
 export const DOCS = "node_modules/quorum-lock/docs";
@@ -12,7 +12,7 @@ export const MAY_STILL_EXECUTE = "(the server may still execute the request)";
 
 export const UPGRADE_CLIENT = "upgrade this client";
 
-const UNREACHABLE = "check that the server is running and reachable, and not overloaded";
+export const UNREACHABLE = "check that the server is running and reachable, and not overloaded";
 /** Ends with the folder that has a page for each kind of backend. */
 export const GRANT_PERMISSIONS: string = `grant the user the required permissions: ${DOCS}/backends/`;
 
@@ -38,8 +38,7 @@ export const LOWER_RETENTION =
   "each released lock leaves a counter for tokenRetention (one hour by default), so lower that if you lock many different keys";
 
 /**
- * For faults without more specific advice. A message only gives it once for all backends, so the wording must
- * suit one backend as well as several.
+ * For faults without more specific advice. The wording must suit one backend as well as several.
  */
 export const GENERAL_REMEDIES: Readonly<Record<string, string | undefined>> = {
   BACKEND_NOT_CONNECTED: UNREACHABLE,
@@ -55,9 +54,24 @@ export const GENERAL_REMEDIES: Readonly<Record<string, string | undefined>> = {
   BACKEND_SAME_SERVER: "point each backend to a separate server",
 };
 
+/** Faults that persist until an operator acts. */
+export const LASTING_FAULTS: ReadonlySet<BackendErrorCode> = new Set<BackendErrorCode>([
+  "BACKEND_AUTH",
+  "BACKEND_NO_PERMISSION",
+  "BACKEND_UNSUPPORTED",
+  "BACKEND_METADATA_MISMATCH",
+]);
+
+/**
+ * True if a fault probably needs an operator. It is reported even if the backend was already failing for
+ * another reason.
+ */
+export function needsOperator(code: BackendErrorCode): boolean {
+  return LASTING_FAULTS.has(code) || code === "BACKEND_READONLY" || code === "BACKEND_OUT_OF_MEMORY";
+}
+
 /** After a restart, `init` could give a held lock a second holder. */
-export const INIT_FIRST =
-  "servers that have just started look the same, so they wait once too, unless quorum-lock init runs before their first lock";
+export const INIT_FIRST = "new servers skip this wait if quorum-lock init runs before their first lock";
 
 /** For a new client that finds only blank servers, while others are silent. */
 export const FORCE_INIT =
@@ -84,6 +98,7 @@ export const COMPACTION_PRICE =
 /** etcd rejects writes until its space alarm is disarmed. */
 export const ALARM_OFF: string = `compact, defragment, then \`etcdctl alarm disarm\`; set --auto-compaction-retention (${COMPACTION_PRICE})`;
 
+export const CHECK_SLOWNESS = "check whether the backends are slow, or this process was stalled";
 export const CHECK_DNS = "check this host's name servers";
 export const NO_TLS_THERE = "that port does not use TLS: correct the port, or disable TLS";
 const MAY_NEED_TLS = "it may require TLS, or another service may be using that port";

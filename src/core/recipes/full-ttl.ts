@@ -26,9 +26,11 @@ interface FailedExtension {
   readonly votes: readonly VoteReport[];
 }
 
-const NOT_EXTENDED =
-  "it was granted, but could not be extended to its full TTL, so it is being released. If this locker closes before " +
-  "the backends recover, check the key with quorum-lock inspect";
+const NOT_EXTENDED = {
+  nextStep:
+    "the lock was granted but could not be extended to its full TTL, so if this locker closes before the " +
+    "backends recover, check the key with quorum-lock inspect",
+};
 
 /**
  * Resolves to the leases of `acquire` once a quorum stores their full TTL. If that fails, it releases them,

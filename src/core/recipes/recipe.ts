@@ -1,5 +1,6 @@
 /** What the recipes in this folder share. Each of them is built from the exclusive locks of one locker. */
 import { InvalidKeyError, InvalidOptionError, LockHeldError, NoQuorumError } from "../errors/errors.js";
+import { CHECK_SLOWNESS } from "../errors/remedies.js";
 import { notAFunctionError } from "../errors/validate.js";
 import { checkKey } from "../options/keys.js";
 import type { LockerCore } from "../locker/core.js";
@@ -98,6 +99,6 @@ export async function awaitLastReleases(
 export function partsExpiredError(key: string, attempts: number, wait: Wait): NoQuorumError {
   return new NoQuorumError(
     { key, votes: [], attempts, waitedMs: wait.waitedMs(), retryAfterMs: undefined },
-    "parts of the lock expired before the rest was granted: the backends are slow, or this process was stalled",
+    { cause: "parts of the lock expired before the rest was granted", nextStep: CHECK_SLOWNESS },
   );
 }

@@ -2,12 +2,13 @@
 /** The entry point of the `quorum-lock` CLI. */
 import { processRefs } from "../../core/runtime/process-refs.js";
 import { dispatch } from "./dispatch.js";
-import { explain } from "./explain.js";
+import { detailsOf, explain } from "./explain.js";
 import { printError } from "./output/terminal.js";
 
 function fail(error: unknown): never {
   const { exitCode, line } = explain(error);
-  printError(line);
+  // The error comes last, because some tools only show the last line.
+  for (const each of [...detailsOf(error), line]) printError(each);
   // If a command is running, the watchdog notices this exit and terminates it.
   process.exit(exitCode);
 }

@@ -8,11 +8,13 @@ import { isDown, outageOf } from "../diagnosis/outage.js";
 import { CommandLineError, EXIT } from "./exit-codes.js";
 import { explain } from "./explain.js";
 import { printError } from "./output/terminal.js";
+import { voteLines } from "./output/vote-lines.js";
 
 /** For a command that has done its work despite the outage, if there is one. */
 export function warnOfOutage(locker: Locker): void {
   const outage = outageOf(locker);
-  if (outage !== undefined) printError(outage.text);
+  if (outage === undefined) return;
+  for (const line of [...voteLines(outage.votes), outage.text]) printError(line);
 }
 
 /**
@@ -20,13 +22,14 @@ export function warnOfOutage(locker: Locker): void {
  * failed first would read like the harmless loss of one server.
  */
 export function explainedByOutage(locker: Locker, error: unknown): unknown {
-  const isCovered = error instanceof BackendError && isDown(locker, error.backend);
-  const outage = outageOf(locker, isCovered ? undefined : explain(error).line);
+  const outage = outageOf(locker);
   if (outage === undefined || !mentionsOutage(locker, error)) return error;
-  // These already list the response of every backend.
+  // These already explain the outage.
   if (error instanceof NoQuorumError || error instanceof QuarantinedError) return error;
 
-  return new CommandLineError(EXIT.unavailable, outage.text, { cause: error });
+  const isCovered = error instanceof BackendError && isDown(locker, error.backend);
+  const details = [...voteLines(outage.votes), ...(isCovered ? [] : [explain(error).line])];
+  return new CommandLineError(EXIT.unavailable, outage.text, { cause: error, details });
 }
 
 /** True if the command has failed for lack of a quorum, in which case its error replaces the warning. */

@@ -11,6 +11,7 @@ export function failureText(locker: Locker, error: unknown): string {
   // Without a quorum, the fault of whichever backend failed first would read like the harmless loss of one
   // server.
   const text = withRemedy(error.message, [error]);
-  const outage = outageOf(locker, isDown(locker, error.backend) ? undefined : text);
-  return outage === undefined || outage.hasQuorum ? text : outage.text;
+  const outage = outageOf(locker);
+  if (outage === undefined || outage.hasQuorum) return text;
+  return isDown(locker, error.backend) ? outage.text : `${text}; ${outage.text}`;
 }

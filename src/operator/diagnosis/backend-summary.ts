@@ -1,5 +1,5 @@
 /** The status and order of backends, for the terminal and the dashboard. */
-import { groupedByText } from "../../core/errors/messages.js";
+import { formatList } from "../../core/errors/format.js";
 import { formatMs } from "../../core/errors/format.js";
 import { findingsOf, type BackendReport, type CheckFinding, type CheckReport } from "./diagnose.js";
 import type { BackendClass } from "../../core/locker/status/classify.js";
@@ -36,6 +36,13 @@ export function outageText({ availability, backends }: CheckReport): string | un
     return cause === undefined ? [] : [{ backend, text: cause.text }];
   });
   return printable(`No quorum: ${groupedByText(causes).join("; ") || availability.text}`);
+}
+
+/** Says each text once, as in "a and b: wrong username or password". */
+function groupedByText(causes: readonly { readonly backend: string; readonly text: string }[]): string[] {
+  const backends = new Map<string, readonly string[]>();
+  for (const { backend, text } of causes) backends.set(text, [...(backends.get(text) ?? []), backend]);
+  return [...backends].map(([text, names]) => `${formatList(names)}: ${text}`);
 }
 
 /** A stable sort. */

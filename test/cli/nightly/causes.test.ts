@@ -109,7 +109,7 @@ const ON_REDIS: readonly Cause<RunningRedis>[] = [
   { name: "a refused connection", says: /ECONNREFUSED/, showsAtLogin: true, make: (redis) => redis.kill() },
   {
     name: "a silent server",
-    says: /timed out|no response|not responded|waiting for the handshake|the handshake has not finished/,
+    says: /timed out|no response|not responded|did not respond|waiting for the handshake|the handshake has not finished/,
     make: (redis) => redis.freeze(),
   },
 ];
@@ -177,7 +177,9 @@ async function expectEverywhere<Server>(
     },
   };
   const expectCause = (place: string, text: string): void => {
-    expect.soft(text.split("\n")[0], place).toMatch(cause.says);
+    // A command prints each backend's part first, and its error last.
+    const lines = text.trimEnd().split("\n");
+    expect.soft(lines.at(text.startsWith("quorum-lock: ") ? -1 : 0), place).toMatch(cause.says);
     expect.soft(text, place).not.toMatch(/too few backends (responded|are responding)|memory\(\)/);
     expect.soft(text, place).not.toContain(PASSWORD);
   };

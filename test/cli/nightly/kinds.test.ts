@@ -153,7 +153,7 @@ for (const [kind, name] of SERVER_OF) {
       expect(code).toBe(69);
       expect(line).toMatch(
         new RegExp(
-          `127\\.0\\.0\\.1:${port}.*check that the server is running and reachable, and not overloaded`,
+          `127\\.0\\.0\\.1:${port}.*Check that the server is running and reachable, and not overloaded`,
         ),
       );
     });

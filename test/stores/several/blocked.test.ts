@@ -33,7 +33,7 @@ await describeWithServer("redis-7", "a callback that blocks the event loop", () 
     blocked.stdin.end();
     expect(await nextLine()).toEqual({
       code: "LEASE_LOST",
-      message: expect.stringMatching(/event loop was blocked .* for at least \d.*worker thread/),
+      message: expect.stringMatching(/event loop was blocked .* for at least \d/),
     });
   });
 });

@@ -7,7 +7,7 @@ import type { LockerCore } from "../core.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
 import { either, within, type Interruption } from "../time/interruption.js";
 import { availabilityOf } from "../status/availability.js";
-import { causesText } from "../../errors/messages.js";
+import { actionableCause } from "../../errors/main-cause.js";
 
 /** A longer silence looks like a hang. */
 const WARN_AFTER_MS = 1_000;
@@ -60,7 +60,8 @@ export async function nextDialEnds(
     // If the other backends have failed, the slow one is not the main problem.
     const { hasQuorum, impaired } = availabilityOf(core);
     const failed = impaired.filter(({ backend }) => endpoints.every((slow) => slow.backend.name !== backend));
-    const causes = hasQuorum || failed.length === 0 ? "" : `${causesText(failed)}; `;
+    const other = hasQuorum ? undefined : actionableCause(failed);
+    const causes = other === undefined ? "" : `${other.cause}; `;
 
     for (const endpoint of endpoints) {
       const dial = endpoint.pendingDial();

@@ -3,6 +3,7 @@
  * are conclusive.
  */
 import type { Holder } from "../../errors/errors.js";
+import type { Explanation } from "../../errors/main-cause.js";
 import { lockVerdict, type LockVerdict } from "../../protocol/lock-verdict.js";
 import { labelOf } from "../../protocol/owner.js";
 import type { Instant } from "../../protocol/time.js";
@@ -35,6 +36,11 @@ export interface LockHolder extends Pick<Holder, "heldSince"> {
 /** Long enough for another client to finish the stamps that it is writing. */
 const FIRST_USE_MS = 250;
 
+const SEVERAL_OWNERS: Explanation = {
+  cause: "the backends that have replied name different owners",
+  nextStep: "any of them may be the holder, so retry, or run quorum-lock inspect",
+};
+
 export class LockRead {
   readonly #core: LockerCore;
   readonly #queue: ReadQueue;
@@ -64,10 +70,7 @@ export class LockRead {
     if (verdict.kind === "free") return undefined;
 
     const [holder, rival] = verdict.kind === "held" ? [verdict.holder] : verdict.holders;
-    if (holder === undefined || rival !== undefined)
-      throw this.#error(
-        "the backends that have replied name different owners, and any of them may be the holder",
-      );
+    if (holder === undefined || rival !== undefined) throw this.#error(SEVERAL_OWNERS);
 
     const { owner, token, fence, remainingMs } = holder;
     return {
@@ -160,11 +163,11 @@ export class LockRead {
     return this.#readings.map((each) => (each?.kind === "reply" ? each.reply.status : undefined));
   }
 
-  #error(hint?: string): Error {
+  #error(known?: Explanation): Error {
     return readError(this.#core, this.#counted(), {
       key: this.#call.key,
       startedAt: this.#startedAt,
-      hint,
+      known,
     });
   }
 }

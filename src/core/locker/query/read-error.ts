@@ -5,6 +5,7 @@ import {
   type QuorumLockError,
   type VoteReport,
 } from "../../errors/errors.js";
+import type { Explanation } from "../../errors/main-cause.js";
 import { elapsedMs, type Instant } from "../../protocol/time.js";
 import type { LockerCore } from "../core.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
@@ -15,7 +16,7 @@ interface FailedRead {
   readonly key: string;
   readonly startedAt: Instant;
   /** Why a quorum of replies wasn't enough. */
-  readonly hint: string | undefined;
+  readonly known: Explanation | undefined;
 }
 
 const NOT_STARTED = "a quarantine only starts with the next attempt to lock";
@@ -24,12 +25,12 @@ const NOT_STARTED = "a quarantine only starts with the next attempt to lock";
 export function readError(
   { endpoints, servers, system }: LockerCore,
   readings: readonly (Reading | undefined)[],
-  { key, startedAt, hint }: FailedRead,
+  { key, startedAt, known }: FailedRead,
 ): QuorumLockError {
   const waitedMs = elapsedMs(startedAt, system.now());
   const votes = endpoints.map((endpoint) => voteOf(endpoint, readings[endpoint.index], waitedMs));
   const data = { key, votes, attempts: 1, waitedMs, retryAfterMs: undefined };
-  if (hint !== undefined) return new NoQuorumError(data, hint);
+  if (known !== undefined) return new NoQuorumError(data, known);
 
   const haveEnoughReplied = servers.areEnough(({ index }) => readings[index]?.kind === "reply");
   if (!haveEnoughReplied || votes.every(({ vote }) => vote !== "quarantined" && vote !== "blank"))

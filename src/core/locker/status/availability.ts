@@ -3,7 +3,7 @@
  * take their causes from here, so they agree. It sends no requests, and the protocol never depends on it.
  */
 import type { BackendError, VoteReport } from "../../errors/errors.js";
-import { adviceText, causesText, isSilence } from "../../errors/messages.js";
+import { isSilence, mainCause, type Explanation } from "../../errors/main-cause.js";
 import { elapsedMs, type Instant } from "../../protocol/time.js";
 import type { LockerCore } from "../core.js";
 import { causeOf, type BackendState, type BackendStatus } from "../report/status.js";
@@ -128,10 +128,8 @@ export function causeKinds(core: LockerCore): readonly string[] {
 }
 
 /** Why a request has just missed its quorum, and what to do about it. */
-export function noQuorumText(core: LockerCore): string {
-  const { impaired } = availabilityAtFailure(core);
-  const parts = [causesText(impaired), adviceText(impaired)].filter(Boolean);
-  return parts.length === 0 ? "no quorum; run quorum-lock check" : `no quorum: ${parts.join("; ")}`;
+export function whyNoQuorum(core: LockerCore): Explanation {
+  return mainCause(availabilityAtFailure(core).impaired);
 }
 
 /**

@@ -3,12 +3,13 @@
  * fails, so nothing else would reveal a failed server.
  */
 import { needsOperator } from "../../errors/errors.js";
+import { explained } from "../../errors/main-cause.js";
 import { messageWithoutBackend } from "../../errors/messages.js";
 import { withRemedy } from "../../errors/remedies.js";
 import type { LockerCore } from "../core.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
 import { quarantineText } from "../report/event-log.js";
-import { noQuorumText, backendStatus } from "./availability.js";
+import { whyNoQuorum, backendStatus } from "./availability.js";
 
 export function warnOfOutages(core: LockerCore): void {
   const { reporter } = core;
@@ -40,5 +41,8 @@ export function warnIfQuorumLost(core: LockerCore): void {
   const mayVote = (each: Endpoint): boolean =>
     !["faulty", "quarantined"].includes(backendStatus(core, each).state);
   if (!servers.areEnough(mayVote) && reporter.recordIncident("quorum") === "new")
-    reporter.warn({ code: "QUORUM_LOST", message: `locking has stopped: ${noQuorumText(core)}` });
+    reporter.warn({
+      code: "QUORUM_LOST",
+      message: explained("no quorum, so locking has stopped", whyNoQuorum(core)),
+    });
 }

@@ -10,7 +10,8 @@ import {
   type VoteReport,
 } from "../../errors/errors.js";
 import { formatList, formatMs } from "../../errors/format.js";
-import { FORCE_INIT, INIT_FIRST } from "../../errors/remedies.js";
+import type { Explanation } from "../../errors/main-cause.js";
+import { CHECK_SLOWNESS, FORCE_INIT, INIT_FIRST } from "../../errors/remedies.js";
 import { isEnough } from "../../protocol/quorum.js";
 import type { LockerCore } from "../core.js";
 import type { LostAttempt } from "../vote/outcome.js";
@@ -27,6 +28,15 @@ interface FailedCall extends Tries {
   readonly here: LocalLease | undefined;
   readonly holder: Holder | undefined;
 }
+
+const OVERLOADED: Explanation = {
+  cause: "this locker is requesting more locks than the backends can serve",
+  nextStep: "request fewer locks, or raise waitMs if this is a burst",
+};
+const QUEUED_BEHIND_SILENCE: Explanation = {
+  cause: "the backends have not answered this locker's earlier attempts",
+  nextStep: "check that they are running and reachable, and not overloaded",
+};
 
 export function acquireError(
   core: LockerCore,
@@ -51,14 +61,11 @@ export function acquireError(
         startupHint(core),
       );
     case "no-quorum":
-      return new NoQuorumError(data, blankHint(core, votes) ?? lateGrantHint(lost.tooLateMs));
+      return new NoQuorumError(data, blankAdvice(core, votes) ?? lateGrantCause(lost.tooLateMs));
   }
 }
 
-/**
- * For a call whose wait has ended in the attempt queue. A backend that has failed may be why that queue is so
- * long.
- */
+/** For a call whose wait has ended in the attempt queue. */
 export function overloadError(core: LockerCore, tries: Tries, areSilent: boolean): NoQuorumError {
   const votes = core.endpoints.map((endpoint): VoteReport => {
     const expected = expectedVote(core, endpoint);
@@ -66,11 +73,10 @@ export function overloadError(core: LockerCore, tries: Tries, areSilent: boolean
       ? expected
       : { backend: expected.backend, vote: "not-asked", elapsedMs: 0 };
   });
-  const hint = areSilent
-    ? "the backends have not answered this locker's earlier attempts, so this call's time ended in its queue"
-    : "this locker is requesting more locks than the backends can serve, and this call's wait ended in its queue; " +
-      "request fewer locks, or raise waitMs if this is a burst";
-  return new NoQuorumError({ ...tries, votes, retryAfterMs: undefined }, hint);
+  // Without a quorum, the queue is only a symptom.
+  const isOutage = !isEnough(core.quorum, votes, ({ vote }) => vote !== "fault");
+  const known = isOutage ? undefined : areSilent ? QUEUED_BEHIND_SILENCE : OVERLOADED;
+  return new NoQuorumError({ ...tries, votes, retryAfterMs: undefined }, known);
 }
 
 /**
@@ -87,18 +93,23 @@ function startupHint({ servers, endpoints }: LockerCore): string | undefined {
 }
 
 /** A client that has never seen its stamp needs a reply from every server. */
-function blankHint({ servers, endpoints }: LockerCore, votes: readonly VoteReport[]): string | undefined {
+function blankAdvice(
+  { servers, endpoints }: LockerCore,
+  votes: readonly VoteReport[],
+): Partial<Explanation> | undefined {
   const awaited = endpoints.filter(({ blank, fault }) => blank === undefined || fault !== undefined);
   const isWaiting = servers.remembered === undefined && votes.some(({ vote }) => vote === "blank");
-  // Advice to wait for a replica could never work.
-  if (!isWaiting || awaited.length === 0 || votes.some(({ code }) => code === "BACKEND_READONLY"))
-    return undefined;
+  if (!isWaiting || awaited.length === 0) return undefined;
+
   const names = formatList(awaited.map(({ backend }) => backend.name));
-  return `locking can't start without ${names}, because the other backends are blank; ${FORCE_INIT}`;
+  return { nextStep: `locking can't start without ${names}, because the others are blank: ${FORCE_INIT}` };
 }
 
-/** Otherwise the error would list grants, and not say why they didn't count. */
-function lateGrantHint(tooLateMs: number | undefined): string | undefined {
+/** The votes of such an attempt are grants, which don't show why it failed. */
+function lateGrantCause(tooLateMs: number | undefined): Explanation | undefined {
   if (tooLateMs === undefined) return undefined;
-  return `after ${formatMs(tooLateMs)}, the grants were too late to count: the backends are slow, or this process was stalled`;
+  return {
+    cause: `after ${formatMs(tooLateMs)}, the grants were too late to count`,
+    nextStep: CHECK_SLOWNESS,
+  };
 }

@@ -8,7 +8,7 @@
  * servers' fault: a dial, a survey or a blocked process.
  */
 import type { VoteReport } from "../../errors/errors.js";
-import { isSilence } from "../../errors/messages.js";
+import { isSilence } from "../../errors/main-cause.js";
 import { retryDelayMs } from "../../protocol/backoff.js";
 import { isEnough } from "../../protocol/quorum.js";
 import { failureReason } from "../../protocol/tally.js";

@@ -10,7 +10,8 @@
  *    succeeds now. A command that exits and leaves no processes behind skips this phase.
  * 4. Finished: all processes are gone, or have survived SIGKILL for too long.
  */
-import { NoQuorumError, formatValue, type LossReason, type VoteReport } from "../../../core/errors/errors.js";
+import { formatValue, type LossReason, type VoteReport } from "../../../core/errors/errors.js";
+import { mainCause } from "../../../core/errors/main-cause.js";
 import { formatList, formatMs } from "../../../core/errors/format.js";
 import type { Locker } from "../../../core/api/locker.js";
 import type { MultiLease } from "../../../core/recipes/several-keys.js";
@@ -272,7 +273,7 @@ export class Supervisor implements WatchdogEvents {
     }
     if (this.#failed !== undefined) {
       const { key, votes } = this.#failed;
-      return new NoQuorumError({ key, votes, attempts: 1, waitedMs: 0, retryAfterMs: undefined }).message;
+      return `no quorum to renew lock ${formatValue(key)}: ${mainCause(votes).cause}`;
     }
     return `lock ${keys} could not be renewed in time: quorum-lock was stalled (its process was stopped, or the host was suspended or overloaded)`;
   }

@@ -69,8 +69,8 @@ describe("first contact with a new deployment", () => {
 
 describe("bootstrap()", () => {
   test.each([
-    ["hang", /b2: timed out after/],
-    ["kill", /b2: connection refused/],
+    ["hang", /b2 did not respond in time/],
+    ["kill", /b2 failed \(connection refused\)/],
   ] as const)("rejects with NO_QUORUM and the cause after the %s of a backend", async (fault, words) => {
     const stage = createStage();
     const { locker, links } = stage.client();
@@ -88,7 +88,7 @@ describe("bootstrap()", () => {
     starting.catch(() => undefined);
     await stage.time.advance(7);
     links[1]?.hang();
-    expect((await stage.error(starting)).message).toMatch(/b2: timed out after/);
+    expect((await stage.error(starting)).message).toMatch(/b2 did not respond in time/);
   });
 
   test.for<[string, (stage: Stage) => unknown]>([

@@ -80,7 +80,7 @@ describe("forceRelease", () => {
     const error = (await stage.error(forced)) as NoQuorumError;
     expect(error).toBeInstanceOf(NoQuorumError);
     expect(error.votes.map(({ vote }) => vote)).toEqual(["fault", "fault", "confirmed"]);
-    expect(error.message).toMatch(/b3 confirmed.*retry once they respond/);
+    expect(error.message).toMatch(/b1 .*b2.*may remain on the other backends, so retry once they respond/);
   });
 
   test("does nothing for a locker that is configured otherwise, or has a server twice", async () => {

@@ -28,7 +28,7 @@ test.each([2, 4])("an even split of %i backends ends with one winner, who has al
 });
 
 // Two of three backends hung: acquire never settles (redlock, redis-semaphore).
-test("acquire fails after five seconds when two of three backends hang, and names each backend", async () => {
+test("acquire fails after five seconds when two of three backends hang, and names them", async () => {
   const { stage, locker, links } = await startedStage();
   links[0]?.hang();
   links[1]?.hang();
@@ -36,7 +36,7 @@ test("acquire fails after five seconds when two of three backends hang, and name
   const error = await stage.error(locker.acquire("key", { waitMs: 3_000 }));
   expect(stage.time.trueMs() - startedAt).toBeCloseTo(5_000);
   expect(error.code).toBe("NO_QUORUM");
-  for (const name of ["b1", "b2", "b3"]) expect(error.message).toContain(name);
+  expect(error.message).toContain("b1 and b2 did not respond");
 });
 
 // One hung backend of three delays acquire until its timeout, or forever (redlock-universal,

@@ -53,7 +53,7 @@ test("a check ends at its timeout, and doesn't blame servers that are only slowe
   for (const link of links) link.setDelay({ toMs: [100, 100], backMs: [100, 100] });
   const checking = locker.checkReadiness({ timeoutMs: 50 });
   expect(await stage.lasting(checking)).toBe(50);
-  await expect(checking).rejects.toThrow("has reached its timeoutMs");
+  await expect(checking).rejects.toThrow("the readiness check timed out after");
 
   await stage.wait(locker.checkReadiness());
   expect(events("backendError")).toEqual([]);

@@ -43,7 +43,7 @@ test.each(["paid", undefined])(
     const error = await stage.error(locker.withLock("account:7", job));
     expect(error).toBeInstanceOf(LeaseLostError);
     expect(error).toMatchObject({ returned: true, result });
-    expect(error.message).toContain("may have done all of its work or have stopped halfway");
+    expect(error.message).toContain("check for partial or duplicate work before you repeat it");
     expect(error.message).not.toMatch(/finished|do not repeat/);
     expect(error.message).not.toContain("acquire the lock again");
     expect(error.message.includes("error.result")).toBe(result !== undefined);
@@ -65,7 +65,7 @@ test.each<readonly [call: string, call: (locker: Locker) => Promise<unknown>]>([
     const error = (await stage.error(program())) as NoQuorumError;
     const lines = uncaught(error);
     expect(lines[0]).toBe(`NoQuorumError: ${error.message}`);
-    expect(error.message).toMatch(/b1, b2 and b3: connection refused.*; check that the server is running/);
+    expect(error.message).toMatch(/b1, b2 and b3 failed \(connection refused\)\. (Check that|.* so retry)/);
     expect(lines.length).toBeLessThan(20);
     expect(Object.getPrototypeOf(error)).toBe(NoQuorumError.prototype);
     expect({ ...(error as object) }).toMatchObject({ code: "NO_QUORUM", key: "invoice:42" });
@@ -104,7 +104,9 @@ test("a message that only resembles our advice is not mistaken for it", () => {
   const data = { key: "k", votes, attempts: 1, waitedMs: 0, retryAfterMs: undefined };
 
   expect(error).toMatchObject({ detail, remedy: undefined, statement: undefined });
-  expect(new NoQuorumError(data).message).toBe(`no quorum for lock "k" (one attempt): a: ${detail}`);
+  expect(new NoQuorumError(data).message).toBe(
+    `no quorum for lock "k": a failed (${detail}). Run quorum-lock check`,
+  );
 });
 
 test("a reason with line breaks, as OpenSSL gives it, becomes one line", () => {
@@ -126,7 +128,7 @@ test.for([
     process.stall(stallMs);
 
     const error = await stage.error(acquiring);
-    expect(error.message).toMatch(/^no quorum for lock "invoice:42".* too late to count.* b1 granted/);
+    expect(error.message).toMatch(/^no quorum for lock "invoice:42".* too late to count/);
   },
 );
 

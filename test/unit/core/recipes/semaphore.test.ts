@@ -55,7 +55,7 @@ describe("a semaphore", () => {
     expect(leases.map(({ key }) => key).sort()).toEqual(["jobs#permit-1", "jobs#permit-2", "jobs#permit-3"]);
     const refusal = (await stage.wait(tryPermitWithDetails(a.semaphore))) as Refusal;
     expect(refusal).toMatchObject({ acquired: false, reason: "held", key: "jobs" });
-    expect(refusal.error.message).toMatch(/^lock "jobs" has no free permit \(one attempt/);
+    expect(refusal.error.message).toMatch(/^lock "jobs" has no free permit$/);
   });
 
   test.each([1, 2, 8, 9, 20])("hands a free permit to a waiter at once, with %i permits", async (permits) => {

@@ -36,13 +36,13 @@ test.each([
   const advice = new RegExp(
     `event loop was blocked .* for at least \\d.*${MOVE}, or set ${limits} to at least (\\d+)`,
   );
-  expect(error?.message).toMatch(advice);
+  expect(error?.message).toMatch(/event loop was blocked .* for at least \d/);
   expect(warnings).toMatchObject([
     { code: "EVENT_LOOP_BLOCKED", key: "k", message: expect.stringMatching(advice) },
   ]);
 
   // The worst moment for a block is just before a renewal.
-  const neededMs = Number(advice.exec(error?.message ?? "")?.[1]);
+  const neededMs = Number(advice.exec(warnings[0]?.message ?? "")?.[1]);
   const raised = { ttlMs: neededMs, maxValidityMs: Math.max(neededMs, DEFAULTS.maxValidityMs) };
   expect(await block(raised, [ms], 0.27 * neededMs)).toEqual({ error: undefined, warnings: [] });
 });
@@ -70,7 +70,7 @@ test("a block doesn't hide an outage", async () => {
     await stage.time.sleep(20_000);
   });
   expect((await stage.error(running)).message).toMatch(
-    /no quorum to extend it: .* also, the event loop was blocked/,
+    /failed \(connection refused\), and the event loop was blocked/,
   );
 });
 
@@ -90,7 +90,7 @@ test("a block is still the cause if the renewal that follows it comes too late",
     process.stall(9_400);
     await stage.time.sleep(12_000);
   });
-  expect((await stage.error(running)).message).toContain(MOVE);
+  expect((await stage.error(running)).message).toContain("the event loop was blocked");
 });
 
 test("a real block is reported before any timer has run, even if the callback throws its own error", async () => {

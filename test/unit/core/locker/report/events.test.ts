@@ -76,7 +76,7 @@ describe("events", () => {
     expect(first.events("lost")).toEqual([
       {
         key: "lost",
-        outage: "b1, b2 and b3: connection refused",
+        outage: "b1, b2 and b3 failed (connection refused)",
         token: lost.token,
         ownerHash: lost.toJSON().ownerHash,
         label: "web 1",
@@ -182,7 +182,7 @@ describe("the logger", () => {
       },
       {
         level: "error",
-        text: 'lease lost on "bad": b1, b2 and b3: connection refused',
+        text: 'lease lost on "bad": b1, b2 and b3 failed (connection refused)',
         fields: expect.objectContaining({ ...about, token: lease.token, reason: "expired" }) as unknown,
       },
     ]);
@@ -196,7 +196,7 @@ describe("the logger", () => {
     for (const link of links) link.kill();
     await stage.time.advance(10_000);
     expect(events("atRisk").length).toBeGreaterThan(1);
-    expect(lines.filter(({ text }) => text.startsWith('lease at risk: "key"'))).toHaveLength(1);
+    expect(lines.filter(({ text }) => text.startsWith('lease at risk on "key"'))).toHaveLength(1);
   });
 
   test.each([

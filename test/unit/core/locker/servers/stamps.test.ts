@@ -357,7 +357,7 @@ describe("the first lock", () => {
     wipe(stage);
     const client = stage.client();
     await expectWaitsFor(stage, lease, client);
-    const message = /may have lost locks.*resumes in 1m.*have just started.*quorum-lock init/;
+    const message = /may have lost locks.*resumes in 1m.*new servers skip.*quorum-lock init/;
     expect(client.events("warning")).toMatchObject([
       { code: "LONG_WAIT", message: expect.stringMatching(message) },
     ]);

@@ -14,15 +14,13 @@ import { ANY_DEPLOYMENT, startedStage, type Stage } from "../stage.js";
 const SLOW_LOGIN = stuckDialFault("b1", "still waiting for the login", undefined);
 const WRONG_PASSWORD = new BackendError("BACKEND_AUTH", { backend: "b1", detail: "wrong password" });
 
-test("an error names mixed causes first, and the healthy backend last", async () => {
+test("an error names a known cause before a timeout, and leaves out the healthy backend", async () => {
   const { stage, locker, links } = await startedStage();
   links[1]?.kill();
   links[2]?.hang();
 
   const { message } = await stage.error(locker.acquire("k", { waitMs: 3_000 }));
-  expect(message).toMatch(
-    /^no quorum for lock "k" \(.*\): b2: connection refused; b3: timed out.*; b1 granted;/,
-  );
+  expect(message).toMatch(/^no quorum for lock "k": b2 failed \(connection refused\), and so did b3\. Check/);
 });
 
 test("a leader candidate is told of a cause that turns up after the first warning", async () => {
@@ -39,7 +37,7 @@ test("a leader candidate is told of a cause that turns up after the first warnin
     { code: "BACKEND_NOT_VOTING" },
     { code: "LONG_WAIT" },
     { code: "BACKEND_NOT_VOTING" },
-    { code: "LONG_WAIT", message: expect.stringContaining("b1: wrong password") },
+    { code: "LONG_WAIT", message: expect.stringContaining("b1 failed (wrong password)") },
   ]);
   await stage.wait(Promise.allSettled([leading, locker.close()]));
 });
@@ -66,7 +64,9 @@ test.for<[string, (link: FaultyBackend) => void]>([
     isPresumedDown: true,
     ended,
   });
-  expect((await stage.error(locker.acquire("k", { waitMs: 100 }))).message).toContain("b1: wrong password");
+  expect((await stage.error(locker.acquire("k", { waitMs: 100 }))).message).toContain(
+    "b1 failed (wrong password)",
+  );
 });
 
 test("a backend that can't list its keys is not down, and an empty partial listing gives no count", async () => {
@@ -90,7 +90,7 @@ test("a new process doesn't blame a distant server whose first reply is still on
   for (const link of links.slice(1)) link.kill();
 
   const { message } = await stage.error(locker.acquire("k", { waitMs: 150 }));
-  expect(message).toContain("b2 and b3: connection refused; b1 was not waited for");
+  expect(message).toContain(": b2 and b3 failed (connection refused). Check");
 });
 
 test("the warning about a first lock names a known cause once, and before a server that is only slow", async () => {
@@ -101,7 +101,7 @@ test("the warning about a first lock names a known cause once, and before a serv
 
   await stage.error(locker.acquire("k", { waitMs: 5_000 }));
   expect(events("warning").find(({ code }) => code === "LONG_WAIT")?.message).toContain(
-    "): b2 and b3: not connected: refused; b1: ",
+    ": b2 and b3 failed (not connected: refused), and so did b1.",
   );
 });
 
@@ -113,7 +113,8 @@ test("a statement to copy stays at the end of the line", async () => {
   await stage.error(locker.acquire("k"));
 
   const error = explainedByOutage(locker, new CommandLineError(EXIT.unavailable, "locks may be missing"));
-  expect(String(error)).toMatch(/b1: denied.*locks may be missing.*GRANT ALL$/);
+  expect(String(error)).toMatch(/b1 failed \(denied\).*GRANT ALL$/);
+  expect(error).toMatchObject({ details: ["locks may be missing"] });
 });
 
 test.for<[string, (stage: Stage, link: FaultyBackend) => unknown, readonly string[]]>([

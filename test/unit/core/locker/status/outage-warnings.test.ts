@@ -46,6 +46,6 @@ test("a holder is told why each backend has stopped voting", async () => {
   expect(events("warning").map(({ message }) => message)).toEqual([
     expect.stringMatching(/^b1 is not voting: connection refused; check that/),
     expect.stringMatching(/^b2 is quarantined for 1m\ds/),
-    expect.stringMatching(/^locking has stopped: no quorum: b1: connection refused; b2 quarantined/),
+    expect.stringMatching(/^no quorum, so locking has stopped: b1 failed \(connection refused\)\. Check/),
   ]);
 });

@@ -86,5 +86,5 @@ test("a backend's fault is reported although a later attempt did not wait for th
   const first = locker.acquire("report", { waitMs: 400 });
   await stage.time.advance(50);
   const error = await stage.error(first);
-  for (const i of [0, 1, 2]) expect(error.message).toContain(`no Redis 7: ${i}`);
+  expect(error).toMatchObject({ votes: [0, 1, 2].map((i) => ({ error: { detail: `no Redis 7: ${i}` } })) });
 });

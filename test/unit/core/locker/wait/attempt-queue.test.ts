@@ -44,7 +44,7 @@ describe("a burst of calls", () => {
     expect(await stage.lasting(last)).toBeLessThanOrEqual(5_001);
     const error = await stage.error(last);
     expect(error).toMatchObject({ code: "NO_QUORUM", attempts: 0, votes: [{ vote: "not-asked" }] });
-    expect(error.message).toMatch(/this call's wait ended in its queue/);
+    expect(error.message).toMatch(/requesting more locks than the backends can serve/);
     expect(client.events("acquireFailed").at(-1)).toMatchObject({ key: "last", reason: "no-quorum" });
     await stage.wait(ahead);
   });

@@ -35,7 +35,9 @@ test.each([
   // The warning follows an attempt, and a driver fails that in real time.
   await eventually("the warning", async () => warnings.length > 0);
   expect(warnings).toEqual([
-    expect.stringMatching(/^still waiting: no quorum .*: (redis|mongodb):127\.0\.0\.1:1: .*ECONNREFUSED/),
+    expect.stringMatching(
+      /^still waiting: no quorum .*: (redis|mongodb):127\.0\.0\.1:1 failed .*ECONNREFUSED/,
+    ),
   ]);
 
   end.abort();
