@@ -12,7 +12,9 @@ import { print } from "../output/terminal.js";
 
 const RISK_OF_FORCING =
   "Backends that don't respond can't refuse a wrong list. Continue only if this is your clients' list and " +
-  "these are their settings, or two processes could hold the same lock.";
+  "these are their settings, or two processes could hold the same lock. If a missing backend is durable " +
+  "and comes back empty, run quorum-lock check at once. Until then, a restart of the others makes all " +
+  "servers look new, and they would skip their quarantine.";
 
 export async function init(args: Arguments): Promise<number> {
   const force = args.has("force");
