@@ -13,7 +13,7 @@ const INVALID_TOKEN = "invalid auth token";
 export class Login {
   readonly #theirs: EtcdLike;
   /**
-   * It stays while it is being renewed. etcd would refuse a call without a token for good, but one with an
+   * It stays while it is being renewed. etcd would permanently refuse a call without a token, but one with an
    * old token is repeated.
    */
   #token: string | undefined;

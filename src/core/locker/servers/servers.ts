@@ -58,7 +58,7 @@ export class Servers implements EndpointObserver, Surveyor {
   /**
    * True while any server has another stamp. This client then stamps, locks and extends nothing, although its
    * other servers may be a quorum. Suppose A and B have restarted, and a client that lists A, B and D has
-   * stamped them. If it ignored that C still has the stamp of ABC, both lists could go on locking for good.
+   * stamped them. If it ignored that C still has the stamp of ABC, both lists could keep locking permanently.
    */
   get isRefused(): boolean {
     return this.endpoints.some(({ otherStamp }) => otherStamp !== undefined);

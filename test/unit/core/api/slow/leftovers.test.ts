@@ -383,7 +383,7 @@ async function expectIdle(
   if (!hasOutage) expect(isKeptAlive(), "whether the process is kept alive").toBe(false);
 }
 
-/** Makes the call with a new key each time. The first one may set up what the locker keeps for good. */
+/** Makes the call with a new key each time. The first one may set up what the locker keeps permanently. */
 async function expectNoGrowth(
   { collections, isKeptAlive, time, timers }: World,
   call: (key: string) => Promise<void>,
