@@ -30,7 +30,12 @@ export const HEALTH_BUGS: Readonly<Record<string, Edit & { readonly test: string
     put: '? "extend" : "extend"',
     test: PROPERTY,
   },
-  "a read clears a missed vote": { file: HEALTH, find: "return isVote ||", put: "return", test: PROPERTY },
+  "a read clears a missed vote": {
+    file: HEALTH,
+    find: "return isVote(request) ||",
+    put: "return",
+    test: PROPERTY,
+  },
   "a lesser fault replaces a refused write": {
     file: HEALTH,
     find: "? own.lacks : outage.lacks",

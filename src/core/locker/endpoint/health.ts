@@ -71,6 +71,12 @@ const REFUSED_WRITES: ReadonlySet<BackendErrorCode> = new Set([
   "BACKEND_NO_PERMISSION",
 ]);
 
+/** Any reply shows that these faults are over, even if it doesn't end the outage. */
+const NO_CONNECTION: ReadonlySet<BackendErrorCode> = new Set([
+  "BACKEND_NOT_CONNECTED",
+  "BACKEND_DISCONNECTED",
+]);
+
 export function afterReply(health: Health, shown: Ability): Health {
   const { contact, contactFault, outage, latest } = health;
   if (contact === "replying" && contactFault === undefined && outage === undefined) return health;
@@ -101,9 +107,17 @@ export function afterUnusedDial(health: Health, fault: BackendError): Health {
 /**
  * What is wrong with the backend as a whole. Undefined if nothing is, or if it replies and its fault is out
  * of date.
+ *
+ * Suppose A, B and C restart, and A and B are quarantined. Their replies end every attempt before the slower
+ * C has voted, so C's outage lasts as long as their quarantine. But C must not be reported as unconnected.
  */
 export function faultOf({ contactFault, outage }: Health, now: Instant): BackendError | undefined {
-  return contactFault ?? (outage !== undefined && isCurrent(outage, now) ? outage.fault : undefined);
+  if (contactFault !== undefined || outage === undefined) return contactFault;
+  return isCurrent(outage, now) && !NO_CONNECTION.has(outage.fault.code) ? outage.fault : undefined;
+}
+
+export function isVote(request: RequestKind): boolean {
+  return request === "acquire" || request === "extend";
 }
 
 /** `kind` is that of the reply, if it has one. */
@@ -142,8 +156,7 @@ function abilityMissedBy({ request, fault: { code } }: Failure): Ability {
   if (request !== "read" && REFUSED_WRITES.has(code)) return request === "extend" ? "extend" : "grant";
   // A server that a backup has locked still answers reads, and one with different settings still accepts
   // releases.
-  const isVote = request === "acquire" || request === "extend";
-  return isVote || code === "BACKEND_METADATA_MISMATCH" ? "vote" : "reply";
+  return isVote(request) || code === "BACKEND_METADATA_MISMATCH" ? "vote" : "reply";
 }
 
 function isCurrent({ lacks, at }: Outage, now: Instant): boolean {

@@ -1,4 +1,6 @@
 import { expect, test } from "vitest";
+import { conditionsOf } from "../../../../../src/operator/diagnosis/outage.js";
+import { wipe } from "../stage.js";
 import { itReportsHealthTruthfully, SETTLE_MS, setUp } from "./health.cases.js";
 
 itReportsHealthTruthfully(25);
@@ -32,7 +34,7 @@ test.for([
 });
 
 test.for([
-  ["dead", 60_000],
+  ["hung", 60_000],
   ["full", 900_000],
 ] as const)(
   "a backend that was %s and only answers reads is faulty for %i ms, and then unknown",
@@ -52,6 +54,26 @@ test.for([
     expect([state(), events("backendError").length]).toEqual(["faulty", 2]);
   },
 );
+
+test("a backend that is back isn't called unconnected while the others' quarantines end every attempt", async () => {
+  const { stage, locker, links, server, play, state } = await setUp();
+  server.ailment = "dead";
+  await play("lock");
+  wipe(stage, [1, 2]);
+  links[0]?.setDelay({ toMs: [5, 5], backMs: [5, 5] });
+  server.ailment = undefined;
+
+  const abort = new AbortController();
+  const waiting = locker.acquire("key", { waitMs: 60_000, signal: abort.signal });
+  await stage.time.advance(SETTLE_MS);
+  expect([state(), conditionsOf(locker)[0]?.error, server.granted.includes("key")]).toEqual([
+    "unknown",
+    undefined,
+    false,
+  ]);
+  abort.abort();
+  await stage.error(waiting);
+});
 
 test.for(["read-only", "full"] as const)(
   "a standby reports a %s backend for as long as that lasts",
