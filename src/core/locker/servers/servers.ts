@@ -40,7 +40,8 @@ export class Servers implements EndpointObserver, Surveyor {
     const clockWatch = new ClockWatch(resolved, system, reporter);
     this.#parts = parts;
     this.#reports = new ServerReports(parts);
-    this.endpoints = openAll({ resolved, system, reporter, clockWatch, observer: this });
+    const areEnough = this.areEnough.bind(this);
+    this.endpoints = openAll({ resolved, system, reporter, clockWatch, observer: this, areEnough });
     // With one server, the first attempt reads all of them.
     this.#isSurveyDue = this.endpoints.length > 1;
   }
