@@ -37,10 +37,13 @@ const TICK_MS = 250;
  * one.
  */
 export const MAX_UNANSWERED = 2_000;
-/** Due times are rounded down to buckets of at most this width, so that extensions can be batched. */
-const MAX_BUCKET_MS = 32;
-/** A bucket is at most 1/64 of the delay before the extension. */
-const BUCKETS_PER_DELAY = 64;
+/**
+ * Due times are rounded down to buckets of at most this width, so that extensions can be batched. On etcd and
+ * memcached, each batch takes several round trips, however small it is.
+ */
+const MAX_BUCKET_MS = 256;
+/** A bucket is at most 1/8 of the delay before the extension. */
+const BUCKETS_PER_DELAY = 8;
 
 type Settings = Pick<ResolvedOptions, "clockBounds" | "failoverMs">;
 
@@ -150,7 +153,9 @@ export class Renewer<Lease extends Extendable = Extendable> {
     const remainingMs = elapsedMs(now, lease.validUntil);
     const state = { remainingMs, validityMs: validityMs(ttlMs, clockBounds), failures, failoverMs };
     const delayMs = renewalDelayMs(state, this.#system.random());
-    const widthMs = Math.max(1, Math.min(MAX_BUCKET_MS, Math.floor(delayMs / BUCKETS_PER_DELAY)));
+    // Jitter gives each lease another delay. With powers of two, their buckets still coincide.
+    const wantedMs = Math.max(1, Math.min(MAX_BUCKET_MS, delayMs / BUCKETS_PER_DELAY));
+    const widthMs = 2 ** Math.floor(Math.log2(wantedMs));
     return Math.floor((now + delayMs) / widthMs) * widthMs;
   }
 

@@ -166,8 +166,21 @@ describe("a renewer with a thousand leases", () => {
       seen.add(lease);
       const afterMs = atMs - (heldAt.get(lease) ?? 0);
       expect(afterMs).toBeLessThan(wholeMs / 3 + 2);
-      expect(afterMs).toBeGreaterThan(wholeMs / 3 - wholeMs / 20 - 32);
+      expect(afterMs).toBeGreaterThan(wholeMs / 3 - wholeMs / 20 - 256);
     }
+  });
+
+  test.each([
+    [10_000, 5],
+    [3_000, 17],
+  ])("with a TTL of %i ms, extends them in fewer than %i batches a second", async (ttlMs, most) => {
+    const bench = createBench();
+    for (let i = 0; i < 1_000; i++) {
+      bench.hold({ ttlMs });
+      await bench.time.advance(3);
+    }
+    await bench.time.advance(17_000);
+    expect(new Set(bench.sent.map(({ atMs }) => Math.round(atMs))).size / 20).toBeLessThan(most);
   });
 
   test.each([50, 120, 1_000])(
@@ -269,7 +282,7 @@ describe("a renewer with a thousand leases", () => {
       const remainingMs = elapsedMs(failedAt as Instant, lease.validUntil);
       const state = { remainingMs, validityMs: wholeMs, failures: 1 };
       const pauseMs = atMs - failedAt;
-      const bucketMs = Math.max(1, pauseMs / 64);
+      const bucketMs = Math.max(1, pauseMs / 7);
       expect(pauseMs).toBeGreaterThanOrEqual(renewalDelayMs(state, 1) - bucketMs - 1);
       expect(pauseMs).toBeLessThanOrEqual(renewalDelayMs(state, 0) + 2);
     }
