@@ -6,6 +6,7 @@ import { randomBytes } from "node:crypto";
 import { formatMetadata, parseMetadata } from "../../core/protocol/metadata.js";
 import type { Read, Swapped } from "../../core/store/store.js";
 import { orDenied } from "../../core/store/backend-errors.js";
+import type { EtcdHeader } from "./client.js";
 import type { EtcdConnection } from "./connection.js";
 import { NOW, type Leases } from "./leases.js";
 import { ABSENT, put, remove, sameText, textOf, unchanged, type Revisions } from "./operations.js";
@@ -19,6 +20,7 @@ export class MetadataKeys {
   readonly #connection;
   readonly #leases;
   #server: { readonly incarnation: string; readonly id: string } | undefined;
+  #latest: { readonly header: EtcdHeader; readonly state: Promise<Read<Revisions>> } | undefined;
 
   constructor(connection: EtcdConnection, leases: Leases, prefix: string) {
     this.#connection = connection;
@@ -34,7 +36,14 @@ export class MetadataKeys {
   }
 
   /** `found` must start with the values of {@link keys}. */
-  async in({ header, found: [metadata, quarantine] }: Found): Promise<Read<Revisions>> {
+  in(answer: Found): Promise<Read<Revisions>> {
+    // The reads of a batch share their header and these keys, so the record is only decoded once.
+    if (this.#latest?.header !== answer.header)
+      this.#latest = { header: answer.header, state: this.#decode(answer) };
+    return this.#latest.state;
+  }
+
+  async #decode({ header, found: [metadata, quarantine] }: Found): Promise<Read<Revisions>> {
     const basis = { now: NOW, wall: undefined, origin: header.cluster_id };
     if (metadata === undefined) return { ...basis, metadata: undefined, serverId: this.#server?.id ?? "" };
 
@@ -49,7 +58,7 @@ export class MetadataKeys {
     if (parsed === undefined) return { ...basis, metadata: { value: text, version }, serverId: "" };
 
     const serverId = await this.#idOfServer(parsed.incarnation);
-    if (quarantine === undefined) return { ...basis, metadata: { value: text, version }, serverId };
+    if (quarantine === undefined) return { metadata: { value: text, version }, serverId, ...basis };
 
     const { lease } = quarantine;
     const quarantinedUntil = lease === ABSENT ? Number.MAX_SAFE_INTEGER : await this.#leases.endOf(lease);

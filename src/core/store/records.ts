@@ -18,20 +18,22 @@ export async function readOne<Version>(
   backend: string,
 ): Promise<Read<Version>> {
   const { found, ...state } = await store.read([read.name], read.intent);
-  return { ...state, ...decoded(found[0], read.name, backend) };
+  return readOf(state, found[0], read.name, backend);
 }
 
 /** Throws `BACKEND_WRONG_TYPE` if a lock's record is a text that we haven't written. */
-export function decoded<Version>(
+export function readOf<Version>(
+  state: Omit<Records<Version>, "found">,
   stored: Records<Version>["found"][number],
   name: string,
   backend: string,
-): Pick<Read<Version>, "key"> {
-  if (stored === undefined) return {};
+): Read<Version> {
+  // The spread comes last, here and wherever else a renewal passes. In V8, an object that starts with a spread
+  // and then adds a field gets a hidden class of its own, which slows down every function that reads it.
+  if (stored === undefined) return { key: undefined, ...state };
   const { value, version } = stored;
-  return {
-    key: { value: typeof value === "string" ? parseRecord(value, { backend, key: name }) : value, version },
-  };
+  const record = typeof value === "string" ? parseRecord(value, { backend, key: name }) : value;
+  return { key: { value: record, version }, ...state };
 }
 
 export async function writeOne<Version>(
