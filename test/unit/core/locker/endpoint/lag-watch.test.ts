@@ -139,7 +139,7 @@ test("it is asked for every vote as soon as the quorum needs it", async () => {
 
 test("a stall of this process is not blamed on the backend whose reply is unread", async () => {
   const { stage, locker, links, process, heard } = await setUp();
-  links[0]?.setDelay({ toMs: [5, 5], backMs: [5, 5] });
+  links[0]?.setDelay({ toMs: [300, 300], backMs: [300, 300] });
   await stage.wait(locker.acquire("held"));
   process.stall(5_000);
   await stage.time.advance(6_000);
