@@ -20,8 +20,8 @@ const PROBE_EVERY_MS = 1_000;
 export interface BreakerOptions {
   /** How long the backend has owed a reply. */
   readonly silentMs: (now: Instant) => number;
-  /** True if the other backends can form a quorum. */
-  readonly isDispensable: boolean;
+  /** True if the other backends form a quorum that replies in much less than `waitedMs`. */
+  readonly isSpare: (waitedMs: number) => boolean;
 }
 
 /**
@@ -46,9 +46,10 @@ export class CircuitBreaker {
     if (pending < MAX_IF_SILENT) return undefined;
 
     const now = this.#system.now();
-    const isSilent = this.#options.silentMs(now) >= SILENCE_MS;
+    const silentMs = this.#options.silentMs(now);
+    const isSilent = silentMs >= SILENCE_MS;
     if (pending >= MAX_PENDING) return isSilent ? "silent" : "overloaded";
-    if (!isSilent || !this.#options.isDispensable) return undefined;
+    if (!isSilent || !this.#options.isSpare(silentMs)) return undefined;
 
     if (this.#probedAt === undefined) {
       // After a stall of this process, the replies may have arrived without having been read.

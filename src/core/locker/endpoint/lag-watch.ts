@@ -17,8 +17,8 @@ const TICK_MS = 250;
 export interface LagWatchOptions {
   /** The time limit of a vote. */
   readonly limitMs: number;
-  /** True while the other backends form a quorum, and are clearly faster. */
-  readonly isSpare: () => boolean;
+  /** True if the other backends form a quorum that replies in much less than `waitedMs`. */
+  readonly isSpare: (waitedMs: number) => boolean;
   /** Called for each timed vote that is late. */
   readonly onLate: () => void;
 }
@@ -42,7 +42,7 @@ export class LagWatch {
 
   /** True if the backend should not be asked for another vote now. */
   get shedsVotes(): boolean {
-    return this.#isBehind && this.#timed !== undefined && this.#options.isSpare();
+    return this.#isBehind && this.#timed !== undefined && this.#options.isSpare(this.#options.limitMs);
   }
 
   /** Returns the request's number. */
@@ -88,7 +88,7 @@ export class LagWatch {
 
     this.#timed = undefined;
     // If the quorum needs this backend, calls wait for it, so they report it and slow down by themselves.
-    if (!this.#options.isSpare()) return;
+    if (!this.#options.isSpare(this.#options.limitMs)) return;
     this.#isBehind = true;
     this.#lastLate = this.#lastSent;
     this.#options.onLate();
