@@ -28,8 +28,8 @@ export function readOf<Version>(
   name: string,
   backend: string,
 ): Read<Version> {
-  // The spread comes last, here and wherever else a renewal passes. In V8, an object that starts with a spread
-  // and then adds a field gets a hidden class of its own, which slows down every function that reads it.
+  // The spread comes last, here and wherever else a renewal passes. In V8, an object that starts with a
+  // spread and then adds a field gets a hidden class of its own, which slows down every function that reads it.
   if (stored === undefined) return { key: undefined, ...state };
   const { value, version } = stored;
   const record = typeof value === "string" ? parseRecord(value, { backend, key: name }) : value;

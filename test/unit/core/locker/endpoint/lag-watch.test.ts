@@ -6,7 +6,7 @@ import { createStage, startedClient, type Stage } from "../stage.js";
 
 const TTL_MS = 10_000;
 
-/** For the clients that are created afterwards, the backend serves one request at a time, and each takes `serviceMs`. */
+/** The backend serves one request at a time, each in `serviceMs`. Call this before creating a client. */
 function withQueue({ memoryBackends, time }: Stage, index: number) {
   const backend = memoryBackends[index] as Backend;
   const { open } = backend;
