@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { conditionsOf } from "../../../../../src/operator/diagnosis/outage.js";
+import { expectedVotes } from "../../../../../src/operator/diagnosis/outage.js";
 import { wipe } from "../stage.js";
 import { itReportsHealthTruthfully, SETTLE_MS, setUp } from "./health.cases.js";
 
@@ -66,7 +66,7 @@ test("a backend that is back isn't called unconnected while the others' quaranti
   const abort = new AbortController();
   const waiting = locker.acquire("key", { waitMs: 60_000, signal: abort.signal });
   await stage.time.advance(SETTLE_MS);
-  expect([state(), conditionsOf(locker)[0]?.error, server.granted.includes("key")]).toEqual([
+  expect([state(), expectedVotes(locker)[0]?.error, server.granted.includes("key")]).toEqual([
     "unknown",
     undefined,
     false,
