@@ -54,7 +54,7 @@ const RULES = [
         ...LOCKER_LAYERS.slice(0, level).flat(),
         ...BASICS,
         "core/runtime/",
-        "core/store/(address|batcher|limiter|session|turn)",
+        "core/store/(address|batcher|limiter|session|event-loop)",
       ],
       types: [BACKEND],
     })),

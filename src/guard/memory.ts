@@ -10,8 +10,9 @@ export interface MemoryGuard {
    * Throws if a newer holder has passed this guard. Equal tokens pass, because one holder may write many
    * times. A lease on an array of keys guards all of them.
    *
-   * **Write in the same turn of the event loop:** during an `await`, a newer holder could write. **Also call
-   * it before any read that the write depends on,** or an older holder could still write after that read.
+   * **Write in the same iteration of the event loop:** during an `await`, a newer holder could write. **Also
+   * call it before any read that the write depends on,** or an older holder could still write after that
+   * read.
    *
    * @throws StaleTokenError, InvalidKeyError, InvalidOptionError
    */

@@ -9,7 +9,7 @@ export interface VirtualTimeOptions {
   /** An integer. */
   readonly seed: number;
   /**
-   * Lets promises settle between two events. The default waits for 100 consecutive microtask turns without
+   * Lets promises settle between two events. The default waits for 100 consecutive microtask ticks without
    * simulated activity. In Node, `() => new Promise((done) => setImmediate(done))` is faster, handles promise
    * chains of any length, and reports unhandled rejections as in production.
    */
@@ -45,13 +45,13 @@ export interface VirtualTime {
   until<T>(promise: Promise<T>, limit: { readonly limitMs: number }): Promise<T>;
 }
 
-/** Turns without activity after which promises count as settled: more than the longest chain of awaits. */
-const QUIET_TURNS = 100;
+/** Ticks without activity after which promises count as settled: more than the longest chain of awaits. */
+const QUIET_TICKS = 100;
 const SETTLED = Promise.resolve();
 /** The same, before `until` gives up because no event is left. */
-const QUIET_TURNS_AT_THE_END = 10_000;
-/** An endless loop of microtasks fails after this many turns, instead of hanging the test. */
-const MAX_TURNS = 10_000_000;
+const QUIET_TICKS_AT_THE_END = 10_000;
+/** An endless loop of microtasks fails after this many ticks, instead of hanging the test. */
+const MAX_TICKS = 10_000_000;
 
 /**
  * Creates a simulation whose true time starts at 0.
@@ -108,7 +108,7 @@ class TimeLine {
   #touches = 0;
   #isRunning = false;
 
-  constructor(drain: () => Promise<void> = () => this.#quiet(QUIET_TURNS)) {
+  constructor(drain: () => Promise<void> = () => this.#quiet(QUIET_TICKS)) {
     this.#drain = drain;
   }
 
@@ -138,7 +138,7 @@ class TimeLine {
         throw new VirtualTimeError(`the promise did not settle within ${limitMs} ms of virtual time`);
       }
       // A promise chain that outlasts the drain may still schedule an event.
-      await this.#quiet(QUIET_TURNS_AT_THE_END);
+      await this.#quiet(QUIET_TICKS_AT_THE_END);
       if (!isSettled && this.queue.next() === undefined) {
         throw new VirtualTimeError("the promise did not settle, and no event is left that could settle it");
       }
@@ -171,11 +171,11 @@ class TimeLine {
     }
   }
 
-  /** Lets promises settle until there has been no simulated activity for `turns` turns. */
-  async #quiet(turns: number): Promise<void> {
+  /** Lets promises settle until there has been no simulated activity for `ticks` ticks. */
+  async #quiet(ticks: number): Promise<void> {
     let untouched = 0;
-    for (let turn = 0; untouched < turns; turn++) {
-      if (turn === MAX_TURNS) {
+    for (let tick = 0; untouched < ticks; tick++) {
+      if (tick === MAX_TICKS) {
         throw new VirtualTimeError("promises settle one another in an endless loop, so time cannot advance");
       }
       const before = this.#touches;

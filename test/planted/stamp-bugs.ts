@@ -57,8 +57,8 @@ export const STAMP_BUGS: readonly StampBug[] = [
   {
     without: "a client that sees another stamp stops extending",
     edits: [
-      edit(EXTEND, "if (core.servers.isRefused)", "if (false)"),
-      edit(EXTEND, "core.servers.isRefused ?", "false ?"),
+      edit(EXTEND, "if (core.servers.seesOtherStamp)", "if (false)"),
+      edit(EXTEND, "core.servers.seesOtherStamp ?", "false ?"),
     ],
     incident: "a wrong list takes a restarted server, until an operator repairs it",
     harm: "a stopped client has extended its lease",

@@ -9,7 +9,7 @@ import { sharePool } from "../../src/backends/connection/pool.js";
 import { notConnectedFault } from "../../src/core/store/backend-errors.js";
 import type { Backend } from "../../src/core/store/backend.js";
 import { createBatcher } from "../../src/core/store/batcher.js";
-import { RENEWALS, type Caller } from "../../src/core/store/caller.js";
+import { RENEWALS, type Requester } from "../../src/core/store/requester.js";
 import type { FastPath, Store } from "../../src/core/store/store.js";
 import type { LimitedServer, ServerConnection, Statement } from "./limited-server.js";
 
@@ -24,7 +24,7 @@ export const STORE_KINDS = {
 } as const;
 export type StoreKind = keyof typeof STORE_KINDS;
 
-type Use = <T>(work: (connection: ServerConnection) => Promise<T>, caller?: Caller) => Promise<T>;
+type Use = <T>(work: (connection: ServerConnection) => Promise<T>, requester?: Requester) => Promise<T>;
 
 const MAX_KEYS = 64;
 
@@ -63,8 +63,8 @@ function storeOn(
   const kept = shareConnection({}, options);
   const use: Use = pool?.use ?? ((work) => kept.use(({ client }) => work(client)));
 
-  const send = <T>(statement: Statement<T>, caller?: Caller): Promise<T> =>
-    use((connection) => connection.request(statement), caller);
+  const send = <T>(statement: Statement<T>, requester?: Requester): Promise<T> =>
+    use((connection) => connection.request(statement), requester);
 
   return {
     ...remote,
@@ -73,14 +73,14 @@ function storeOn(
     close: () => (pool ?? kept).leave(),
     read(names, intent) {
       const run = () => remote.read(names, intent);
-      return send({ keys: Math.max(1, names.length), commits: false, run }, intent.caller);
+      return send({ keys: Math.max(1, names.length), commits: false, run }, intent.requester);
     },
     write(writes, condition) {
       const statement = { keys: writes.length, commits: true, run: () => remote.write(writes, condition) };
-      if (kind !== "postgres" || writes.length > 1) return send(statement, condition.caller);
+      if (kind !== "postgres" || writes.length > 1) return send(statement, condition.requester);
       return send(
         { ...statement, commits: condition.mayBeLost !== true, rows: [writes[0].name] },
-        condition.caller,
+        condition.requester,
       );
     },
     swapMetadata: (text, seen, origin) =>
@@ -127,24 +127,26 @@ function fastPathOn(
   );
   const send = <T>(
     commits: boolean,
-    caller: Caller | undefined,
+    requester: Requester | undefined,
     run: () => Promise<T>,
     rows: readonly string[] = [],
   ): Promise<T> => {
     const statement = { keys: 1, commits, rows: isBatched ? rows : [], run };
-    const batcher = isBatched ? (caller?.isUrgent === true ? urgent : ordinary) : undefined;
-    return batcher?.add(statement, caller) ?? use((connection) => connection.request(statement), caller);
+    const batcher = isBatched ? (requester?.isUrgent === true ? urgent : ordinary) : undefined;
+    return (
+      batcher?.add(statement, requester) ?? use((connection) => connection.request(statement), requester)
+    );
   };
 
   return {
-    acquire(request, metadata, caller) {
+    acquire(request, metadata, requester) {
       const run = () => remote.acquire(request, metadata);
-      if (request.ticket === undefined) return send(true, caller, run);
+      if (request.ticket === undefined) return send(true, requester, run);
       // A ticket needs no flush. If its row is locked, the session takes over.
-      return send(false, caller, async () => (server.isRowLocked(request.key) ? undefined : run()));
+      return send(false, requester, async () => (server.isRowLocked(request.key) ? undefined : run()));
     },
-    extend: (request, metadata, caller) =>
-      send(true, caller, () => remote.extend(request, metadata), [request.key]),
+    extend: (request, metadata, requester) =>
+      send(true, requester, () => remote.extend(request, metadata), [request.key]),
     release: (key, owner) => send(false, undefined, () => remote.release(key, owner)),
   };
 }

@@ -1,6 +1,6 @@
 /** For tests that need to know why a call that doesn't wait has failed, which `tryAcquire` doesn't say. */
 import type { AcquireOptions, Lease, Locker, MultiLease, PermitLease, Semaphore } from "../../src/index.js";
-import { refusalOf, type AcquireFailure } from "../../src/core/locker/report/acquire-failure.js";
+import { acquireFailureOf, type AcquireFailure } from "../../src/core/locker/report/acquire-failure.js";
 
 export type Refusal = AcquireFailure & { readonly acquired: false };
 type Outcome<Held> = (Held & { readonly acquired: true }) | Refusal;
@@ -31,7 +31,7 @@ async function outcomeOf<Held extends object>(acquiring: Promise<Held>): Promise
   try {
     return Object.assign(await acquiring, { acquired: true as const });
   } catch (error) {
-    const refusal = refusalOf(error);
+    const refusal = acquireFailureOf(error);
     if (refusal === undefined) throw error;
     return { ...refusal, acquired: false };
   }

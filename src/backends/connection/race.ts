@@ -53,7 +53,7 @@ export class Race<Client> {
   readonly #pending = new Set<Dial>();
   readonly #ticker: Alarm;
   #dials = 0;
-  #refusals = 0;
+  #rejections = 0;
   /**
    * Ticks are counted, not read from the clock, so that a blocked process doesn't use up the server's time.
    */
@@ -151,19 +151,19 @@ export class Race<Client> {
     });
     opened.then(
       (client) => this.#onOpen(dial, round, { link, client, server, dialedAt }),
-      (error: unknown) => this.#onRefusal(dial, round, error),
+      (error: unknown) => this.#onRejection(dial, round, error),
     );
   }
 
   #onOpen(dial: Dial, round: number, winner: Winner<Client>): void {
     // The server may have closed the connection right after its reply, or another dial may have won in the
-    // same turn.
-    if (!dial.link.isOpen) return this.#onRefusal(dial, round, dial.link.cause);
+    // same iteration.
+    if (!dial.link.isOpen) return this.#onRejection(dial, round, dial.link.cause);
     this.#pending.delete(dial);
     this.#end({ kind: "won", winner });
   }
 
-  #onRefusal(dial: Dial, round: number, error: unknown): void {
+  #onRejection(dial: Dial, round: number, error: unknown): void {
     if (!this.#pending.delete(dial)) return;
     dial.link.close(error);
     // A backup connection may be refused only because the first dial has taken the server's last free
@@ -171,7 +171,7 @@ export class Race<Client> {
     if (round > 0) return;
 
     const { servers } = this.#options;
-    if (++this.#refusals === servers) this.#end({ kind: "refused", error });
+    if (++this.#rejections === servers) this.#end({ kind: "refused", error });
     else if (this.#dials < servers) this.#dial();
   }
 

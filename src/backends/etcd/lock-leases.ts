@@ -6,7 +6,7 @@
  * A long lease is revoked when its last lock has left it. Otherwise the confirmations of a one-day lock would
  * leave thousands of leases behind.
  */
-import type { Caller } from "../../core/store/caller.js";
+import type { Requester } from "../../core/store/requester.js";
 import { secondsOf, type Leases } from "./leases.js";
 import { realTime } from "../../core/runtime/real-time.js";
 
@@ -54,7 +54,7 @@ export class LockLeases {
    * Resolves to a lease for one write, which lasts at least `ttlMs` from this call. Usually takes one round
    * trip.
    */
-  async lasting(ttlMs: number, caller?: Caller): Promise<string> {
+  async lasting(ttlMs: number, requester?: Requester): Promise<string> {
     const seconds = secondsOf(ttlMs);
     const recent = this.#recent.get(seconds);
     if (recent === undefined || realTime.monotonicMs() > recent.reuseUntilMs) {
@@ -69,7 +69,7 @@ export class LockLeases {
     // still while the lease ran down, and the lock would expire long before its holder expects.
     shared.users++;
     const lease = await shared.id;
-    if ((await this.#leases.secondsLeft(lease, caller)) >= seconds) return lease;
+    if ((await this.#leases.secondsLeft(lease, requester)) >= seconds) return lease;
     this.leave(lease);
 
     // On a slow server, many locks fail the check together. They share one replacement, which needs no check:

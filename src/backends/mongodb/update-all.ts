@@ -74,7 +74,7 @@ export async function updateAll(
   return result.matchedCount + result.upsertedCount - (operations.length - updates.length);
 }
 
-/** `bulkWrite` wraps even a network error, which would then look like a refusal by the server. */
+/** `bulkWrite` wraps even a network error, which would then look like a rejection by the server. */
 function unwrapped(error: unknown): unknown {
   const original = fieldOf(error, "errorResponse");
   return original instanceof Error ? original : error;

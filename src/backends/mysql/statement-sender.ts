@@ -3,7 +3,7 @@
  * lone lock 5 to 20% faster. Not every server or proxy allows it, so the statement's text is always the
  * fallback.
  */
-import { refusalOf } from "../shared/sql-faults.js";
+import { serverCodeOf } from "../shared/sql-faults.js";
 import type { OwnConnection } from "./client.js";
 
 /** User-supplied text is passed as bytes, whose quoting doesn't depend on `sql_mode`. */
@@ -26,9 +26,9 @@ export function createStatementSender(connection: OwnConnection): (statement: St
   const uses = new Map<string, number>();
   let isRefused = false;
 
-  /** `isRefusal` recognizes the errors after which the text is safe to send. */
-  function fallBack(statement: Statement, error: unknown, isRefusal: boolean): Promise<unknown> {
-    if (!isRefusal) throw error;
+  /** `isRejection` recognizes the errors after which the text is safe to send. */
+  function fallBack(statement: Statement, error: unknown, isRejection: boolean): Promise<unknown> {
+    if (!isRejection) throw error;
     isRefused = true;
     return sendAsText(connection, statement);
   }
@@ -44,10 +44,10 @@ export function createStatementSender(connection: OwnConnection): (statement: St
     try {
       if (used === PREPARE_AFTER_USES) await call(connection, "prepare", statement);
     } catch (error) {
-      return fallBack(statement, error, refusalOf(error) !== undefined);
+      return fallBack(statement, error, serverCodeOf(error) !== undefined);
     }
     return call(connection, "execute", statement).catch((error: unknown) =>
-      fallBack(statement, error, NOT_PREPARED.has(refusalOf(error))),
+      fallBack(statement, error, NOT_PREPARED.has(serverCodeOf(error))),
     );
   };
 }

@@ -9,7 +9,7 @@
  */
 import { BackendError } from "../../core/errors/errors.js";
 import type { LockedRecords } from "../../core/store/store.js";
-import { refusalOf } from "./sql-faults.js";
+import { serverCodeOf } from "./sql-faults.js";
 import { realTime } from "../../core/runtime/real-time.js";
 
 const CHECK_FOR_MS = 10_000;
@@ -23,8 +23,8 @@ const NOT_AVAILABLE = "55P03";
 
 /** True if the statement has been rolled back, because one of its rows was locked. */
 export function isRowLocked(error: unknown): boolean {
-  const refusal = refusalOf(error);
-  return refusal === NOT_AVAILABLE || refusal === MYSQL_TIMEOUT || refusal === MYSQL_NOWAIT;
+  const serverCode = serverCodeOf(error);
+  return serverCode === NOT_AVAILABLE || serverCode === MYSQL_TIMEOUT || serverCode === MYSQL_NOWAIT;
 }
 
 export interface LockedRowsOptions<Connection> {
@@ -68,7 +68,7 @@ export class LockedRows<Connection> implements LockedRecords {
       if (!mustCheck) {
         this.#checksUntilMs = realTime.monotonicMs() + CHECK_FOR_MS;
         this.#undetected.clear();
-      } else if (keys.length === 1 && refusalOf(error) === MYSQL_TIMEOUT) {
+      } else if (keys.length === 1 && serverCodeOf(error) === MYSQL_TIMEOUT) {
         for (const key of keys) this.#undetected.set(key.toString("hex"), error);
       }
       throw error;

@@ -78,7 +78,7 @@ export const DROPPED_AFTER: ReadonlySet<BackendErrorCode> = new Set([
 ]);
 
 /** The code with which the server rejected a statement. Undefined for a connection error. */
-export function refusalOf(error: unknown): string | undefined {
+export function serverCodeOf(error: unknown): string | undefined {
   const inner = error instanceof BackendError ? error.cause : error;
   if (!(inner instanceof Error)) return undefined;
   const { code, errno } = inner as { readonly code?: unknown; readonly errno?: unknown };
@@ -90,24 +90,24 @@ export function refusalOf(error: unknown): string | undefined {
 /** Converts the error of a statement. */
 export function faultOf(backend: string, error: unknown): BackendError {
   if (error instanceof BackendError) return error;
-  const refusal = refusalOf(error);
-  if (refusal === undefined) return lostConnectionFault(backend, error);
+  const serverCode = serverCodeOf(error);
+  if (serverCode === undefined) return lostConnectionFault(backend, error);
 
-  const [, code, meaning, remedy] = meaningOf(refusal) ?? ["", "BACKEND_REFUSED", "request failed"];
-  const kind = refusal.length === 5 ? "SQLSTATE" : "error";
-  const detail = `${meaning} (${messageOf(error)}, ${kind} ${refusal})`;
+  const [, code, meaning, remedy] = meaningOf(serverCode) ?? ["", "BACKEND_REFUSED", "request failed"];
+  const kind = serverCode.length === 5 ? "SQLSTATE" : "error";
+  const detail = `${meaning} (${messageOf(error)}, ${kind} ${serverCode})`;
   return new BackendError(code, { backend, detail, remedy }, error);
 }
 
 /**
- * For the error of a statement that sets up a connection. The server is reachable, so a refusal must not look
- * like a connection error. `statement` is for a refusal that may not name what it is about. Other errors pass
- * through.
+ * For the error of a statement that sets up a connection. The server is reachable, so a rejection must not
+ * look like a connection error. `statement` is for a rejection that may not name what it is about. Other
+ * errors pass through.
  */
 export function setupFaultOf(backend: string, error: unknown, statement?: string): unknown {
-  const refusal = refusalOf(error);
+  const serverCode = serverCodeOf(error);
   // Class 08 and FATAL come from a pooler that has no server.
-  if (refusal === undefined || refusal.startsWith("08") || fieldOf(error, "severity") === "FATAL")
+  if (serverCode === undefined || serverCode.startsWith("08") || fieldOf(error, "severity") === "FATAL")
     return error;
   const { code } = faultOf(backend, error);
   if (!ABOUT_STATEMENT.has(code)) return error;
@@ -125,7 +125,7 @@ const ABOUT_STATEMENT: ReadonlySet<BackendErrorCode> = new Set([
 /** Converts an error that occurred while connecting, before any statement was sent. */
 export function connectFaultOf(backend: string, error: unknown): BackendError {
   if (error instanceof BackendError && error.code === "BACKEND_UNSUPPORTED") return error;
-  const [, code = "BACKEND_DISCONNECTED"] = meaningOf(refusalOf(error)) ?? [];
+  const [, code = "BACKEND_DISCONNECTED"] = meaningOf(serverCodeOf(error)) ?? [];
   if (code !== "BACKEND_DISCONNECTED") return faultOf(backend, error);
 
   const reason = messageOf(
@@ -136,6 +136,6 @@ export function connectFaultOf(backend: string, error: unknown): BackendError {
   return new BackendError(kind, { backend, detail: `${what} (${reason})` }, error);
 }
 
-function meaningOf(refusal: string | undefined): (typeof MEANINGS)[number] | undefined {
-  return MEANINGS.find(([codes]) => refusal !== undefined && codes.split(" ").includes(refusal));
+function meaningOf(serverCode: string | undefined): (typeof MEANINGS)[number] | undefined {
+  return MEANINGS.find(([codes]) => serverCode !== undefined && codes.split(" ").includes(serverCode));
 }

@@ -81,9 +81,9 @@ export function listKeys(
   let ended = false;
 
   /**
-   * Each step takes a turn of its own, so neither a long listing nor a slow consumer holds up other reports.
+   * Each step is queued separately, so neither a long listing nor a slow consumer holds up other reports.
    */
-  function inTurn<T>(step: () => Promise<T>): Promise<T> {
+  function queued<T>(step: () => Promise<T>): Promise<T> {
     return queue.report({ key: `${prefix}*`, signal }, silent, () => {
       noteSilent();
       return step();
@@ -109,15 +109,15 @@ export function listKeys(
 
   async function* reports(): AsyncGenerator<KeyReport, void, undefined> {
     await awaitConnections(core, "quorum", signal);
-    await inTurn(noteIncarnations);
+    await queued(noteIncarnations);
 
     while (parts.some(isOpen)) {
-      const pages = await inTurn(() => Promise.all(parts.map(nextPage)));
+      const pages = await queued(() => Promise.all(parts.map(nextPage)));
       const fresh = [...new Set(pages.flat())].filter((key) => !seen.has(key));
       for (const key of fresh) seen.add(key);
 
       for (const some of portionsOf(fresh)) {
-        const found = await inTurn(() => inspectKeys(core, some, silent));
+        const found = await queued(() => inspectKeys(core, some, silent));
         noteSilent();
         for (const report of found) {
           // The lock has expired or been released since the backend listed it.
@@ -132,7 +132,7 @@ export function listKeys(
       }
     }
 
-    await inTurn(compareIncarnations);
+    await queued(compareIncarnations);
     ended = true;
   }
 

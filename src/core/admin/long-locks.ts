@@ -29,7 +29,7 @@ export async function findLongLocks(
 ): Promise<LongLocks> {
   const locks = new Map<string, LongLock>();
   const inspect = async (endpoint: Endpoint, key: string): Promise<void> => {
-    const answer = await query(core, endpoint, (session, caller) => session.inspect(key, caller));
+    const answer = await query(core, endpoint, (session, requester) => session.inspect(key, requester));
     if (answer.kind === "fault") throw answer.error;
     const { owner = "", remainingMs = 0 } = answer.reply.lock ?? {};
     if (remainingMs > longerThanMs) locks.set(key, { key, label: labelOf(owner), remainingMs });

@@ -1,6 +1,6 @@
 /** Manual repairs: force-releasing a lock, raising a counter and quarantining a backend. */
 import type { LockerCore } from "../locker/core.js";
-import type { BackendSession, Caller } from "../store/backend.js";
+import type { BackendSession, Requester } from "../store/backend.js";
 import { isEnough } from "../protocol/quorum.js";
 import { elapsedMs } from "../protocol/time.js";
 import {
@@ -50,7 +50,7 @@ export interface QuarantineReport {
 
 /** @internal */
 export async function forceReleaseEverywhere(core: LockerCore, key: string): Promise<ForceReleaseReport> {
-  const changes = await change(core, (session, caller) => session.forceRelease(key, caller));
+  const changes = await change(core, (session, requester) => session.forceRelease(key, requester));
   const votes = changes.map(({ vote }) => vote);
   const released = changes.some(({ answer }) => answer.kind === "reply" && answer.reply);
   core.reporter.emit("forceReleased", () => ({ key, released, votes }));
@@ -69,7 +69,9 @@ export async function raiseEverywhere(
   core: LockerCore,
   { key, token }: { readonly key: string; readonly token: number },
 ): Promise<RaiseTokenReport> {
-  const changes = await change(core, (session, caller) => session.raiseCounter(key, BigInt(token), caller));
+  const changes = await change(core, (session, requester) =>
+    session.raiseCounter(key, BigInt(token), requester),
+  );
   const votes = changes.map(({ vote }) => vote);
   core.reporter.emit("tokenRaised", () => ({ key, token, votes }));
   const nextStep =
@@ -94,7 +96,9 @@ export async function quarantineBackend(core: LockerCore, given: string): Promis
   }
 
   await rejectWrongList(core);
-  const answer = await query(core, endpoint, (session, caller) => session.quarantine(caller), { once: true });
+  const answer = await query(core, endpoint, (session, requester) => session.quarantine(requester), {
+    once: true,
+  });
   if (answer.kind === "fault") throw answer.error;
   // This locker reports the quarantine like any other.
   await peekAt(core, endpoint);
@@ -115,7 +119,7 @@ async function rejectWrongList(core: LockerCore): Promise<void> {
 /** Sends a change to all backends, and tolerates unreachable ones. */
 async function change<T>(
   core: LockerCore,
-  call: (session: BackendSession, caller: Caller) => Promise<T>,
+  call: (session: BackendSession, requester: Requester) => Promise<T>,
 ): Promise<readonly { readonly answer: Answer<T>; readonly vote: VoteReport }[]> {
   const { endpoints, system } = core;
   await rejectWrongList(core);

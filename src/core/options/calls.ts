@@ -2,7 +2,7 @@
 import { InvalidOptionError } from "../errors/errors.js";
 import { optionNames, rejectUnknownOptions, checkInteger } from "../errors/validate.js";
 import { checkKey } from "./keys.js";
-import type { CallerName } from "./caller-kinds.js";
+import type { CallKindName } from "./call-kinds.js";
 import { checkedSuffix, checkTtl, checkValidity, checkWait } from "./checks.js";
 import { DEFAULTS, LIMITS } from "./limits.js";
 import type { ResolvedOptions } from "./locker.js";
@@ -126,7 +126,7 @@ export interface ResolvedAcquire {
   /** Only the application can end the lease, and it hasn't asked for the renewal explicitly. */
   readonly mayBeForgotten: boolean;
   readonly ownerSuffix: string;
-  readonly caller: CallerName;
+  readonly callKind: CallKindName;
 }
 
 /** {@link CallbackOptions} after validation, with defaults applied. */
@@ -157,7 +157,7 @@ const ACQUIRE_OPTIONS = optionNames<AcquireOptions>(ACQUIRE_NAMES);
 export function resolveAcquire(
   options: AcquireOptions,
   locker: ResolvedOptions,
-  caller: CallerName,
+  callKind: CallKindName,
 ): ResolvedAcquire {
   rejectUnknownLockOptions(options, ACQUIRE_OPTIONS, "the acquire options");
   const { ttlMs, waitMs, signal, keepAlive, label } = options;
@@ -173,9 +173,9 @@ export function resolveAcquire(
     waitMs: waitMs === undefined ? locker.waitMs : checkWait(waitMs),
     signal,
     keepAlive: keepAlive ?? true,
-    mayBeForgotten: caller === "manual" && keepAlive === undefined,
+    mayBeForgotten: callKind === "manual" && keepAlive === undefined,
     ownerSuffix: label === undefined ? locker.ownerSuffix : checkedSuffix(label),
-    caller,
+    callKind,
   };
 }
 

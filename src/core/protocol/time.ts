@@ -47,9 +47,9 @@ export interface Refs {
   unref(): void;
 }
 
-/** One turn of the event loop, during which requests are collected into batches. @internal */
-export interface Turn {
-  /** Calls `send` once, when the callbacks of this turn have run. */
+/** One iteration of the event loop, during which requests are collected into batches. @internal */
+export interface EventLoop {
+  /** Calls `send` once, when the callbacks of this iteration have run. */
   atEnd(send: () => void): void;
   /** Calls `send` once, when the current callback has returned. */
   afterCallback(send: () => void): void;
@@ -89,8 +89,8 @@ export interface System {
   startTimer(purpose: TimerPurpose, delayMs: number, run: () => void): Timer;
   /** Cancels a timer. Does nothing if the timer has already fired. */
   cancelTimer(timer: Timer): void;
-  /** Absent in virtual time, where each event is a turn of its own. @internal */
-  readonly turn?: Turn;
+  /** Absent in virtual time, where each event is an iteration of its own. @internal */
+  readonly eventLoop?: EventLoop;
   /** Absent in virtual time, where no process exits by itself. @internal */
   readonly refs?: Refs;
 }

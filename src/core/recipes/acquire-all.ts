@@ -20,7 +20,7 @@ export function acquireAll(
 ): Promise<readonly HeldLease[]> {
   return permits.asGroup(options, wait, async () => {
     for (let attempts = 1; ; attempts++) {
-      const leases = await permits.behindGate({ ...options, caller: "internal" }, wait, (gate) =>
+      const leases = await permits.behindGate({ ...options, callKind: "internal" }, wait, (gate) =>
         allOrNone(permits, options, wait, gate),
       );
       if (leases !== undefined) return leases;

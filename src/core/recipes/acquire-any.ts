@@ -161,9 +161,9 @@ class Acquisition {
 
   #try(permit: number, options: ResolvedAcquire): Promise<HeldPermit> {
     // A reader's error names the writer, but a semaphore has no single holder.
-    const caller = this.#permits.unit === "permit" ? "permitTry" : options.caller;
+    const callKind = this.#permits.unit === "permit" ? "permitTry" : options.callKind;
     const tried = this.#search
-      .win(permit, { ...options, caller }, this.#wait.forStep(0))
+      .win(permit, { ...options, callKind }, this.#wait.forStep(0))
       .then((acquired) => this.#permits.hold(permit, acquired, options));
     return this.#search.track(permit, tried);
   }

@@ -12,7 +12,7 @@
 import { LockHeldError } from "../errors/errors.js";
 import type { HeldLease } from "../locker/hold/held-lease.js";
 import { isSeenFree } from "../locker/query/holders.js";
-import { refusalOf } from "../locker/report/acquire-failure.js";
+import { acquireFailureOf } from "../locker/report/acquire-failure.js";
 import { either, sleep, throwIfInterrupted, within } from "../locker/time/interruption.js";
 import type { Wait } from "../locker/time/wait.js";
 import type { ResolvedAcquire } from "../options/calls.js";
@@ -142,7 +142,7 @@ class Acquisition {
   /** Throws if asking again can't help. */
   #keyToWaitFor(missing: Missing | undefined): string | undefined {
     if (missing === undefined || missing.error instanceof LockHeldError) return missing?.key;
-    if (this.#wait.leftMs() === 0 || refusalOf(missing.error) === undefined) throw missing.error;
+    if (this.#wait.leftMs() === 0 || acquireFailureOf(missing.error) === undefined) throw missing.error;
     return missing.key;
   }
 

@@ -5,7 +5,7 @@ import type { HeldLease } from "../locker/hold/held-lease.js";
 import { CallbackScope } from "../locker/hold/callback-scope.js";
 import { lossOf } from "../locker/hold/run-under.js";
 import type { Lease } from "../locker/lease.js";
-import { refusalOf } from "../locker/report/acquire-failure.js";
+import { acquireFailureOf } from "../locker/report/acquire-failure.js";
 import { either, sleep } from "../locker/time/interruption.js";
 import { checkKey } from "../options/keys.js";
 import { resolveAcquire, type AcquireOptions, type ResolvedAcquire } from "../options/calls.js";
@@ -85,10 +85,10 @@ async function campaign(
       const [lease] = await acquire([name], { ...options, waitMs: LIMITS.maxWaitMs });
       return lease;
     } catch (error) {
-      // If the locker was closed in the same turn, the error is `CLOSED`, but the abort takes precedence.
+      // If the locker was closed in the same tick, the error is `CLOSED`, but the abort takes precedence.
       if (error instanceof AbortedError || options.signal?.aborted === true) return undefined;
       // A failed acquire only means that the longest possible wait, 24 days, has run out.
-      if (refusalOf(error) === undefined) throw error;
+      if (acquireFailureOf(error) === undefined) throw error;
     }
   }
 }
@@ -102,7 +102,7 @@ async function serve(
   const scope = new CallbackScope(lease, { key: lease.key });
   const stopping = either(draining, signal);
   const askToStop = (): void => scope.abort(stopReasonOf(signal));
-  // Closing without a drain loses the lease in the same turn. Deferring the abort lets that loss be the
+  // Closing without a drain loses the lease in the same tick. Deferring the abort lets that loss be the
   // reason.
   const stopListening = stopping.listen(() =>
     signal?.aborted === true ? askToStop() : queueMicrotask(askToStop),

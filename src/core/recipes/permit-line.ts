@@ -7,7 +7,7 @@
  * starves behind a few long callbacks.
  */
 import type { HeldLease } from "../locker/hold/held-lease.js";
-import { refusalOf } from "../locker/report/acquire-failure.js";
+import { acquireFailureOf } from "../locker/report/acquire-failure.js";
 import {
   anyOf,
   createInterruption,
@@ -47,7 +47,7 @@ interface Search {
   onEmpty(): void;
 }
 
-type LineOptions = ResolvedAcquire & { readonly caller: "permitLine" };
+type LineOptions = ResolvedAcquire & { readonly callKind: "permitLine" };
 
 type Result = { readonly permit: number; readonly acquired: Acquired } | { readonly error: unknown };
 
@@ -211,9 +211,9 @@ export class PermitLine {
     const [first] = this.#waiters;
     if (first === undefined || signal.aborted) return;
     try {
-      await work({ ...this.#options, signal, caller: "permitLine" }, first.wait.forStep(waitMs));
+      await work({ ...this.#options, signal, callKind: "permitLine" }, first.wait.forStep(waitMs));
     } catch (error) {
-      if (signal.aborted || refusalOf(error) !== undefined) return;
+      if (signal.aborted || acquireFailureOf(error) !== undefined) return;
       for (const waiter of this.#waiters) this.#serve(waiter, { error });
     }
   }

@@ -61,7 +61,7 @@ export class Permits {
 
   /** Runs `work` while holding the gate. */
   async behindGate<T>(
-    options: ResolvedAcquire & { readonly caller: "internal" | "permitLine" },
+    options: ResolvedAcquire & { readonly callKind: "internal" | "permitLine" },
     wait: Wait,
     work: (gate: HeldLease) => Promise<T>,
   ): Promise<T> {

@@ -6,7 +6,7 @@ import type { ResolvedAcquire } from "../options/calls.js";
 import { LIMITS } from "../options/limits.js";
 import { after, type Instant } from "../protocol/time.js";
 import type { Wait } from "../locker/time/wait.js";
-import { refusalOf } from "../locker/report/acquire-failure.js";
+import { acquireFailureOf } from "../locker/report/acquire-failure.js";
 import { isSeenFree } from "../locker/query/holders.js";
 import { acquireAny } from "./acquire-any.js";
 import type { Permits } from "./permits.js";
@@ -98,7 +98,7 @@ export class Readers {
       for (const tell of followers) tell(slot.join());
       return slot;
     } catch (error) {
-      for (const tell of followers) tell(refusalOf(error)?.error);
+      for (const tell of followers) tell(acquireFailureOf(error)?.error);
       throw error;
     } finally {
       this.#followers.delete(group);

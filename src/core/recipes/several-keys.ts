@@ -107,7 +107,7 @@ class SeveralLeases implements JoinedLease {
 
   release(): Promise<ReleaseOutcome> {
     const released = this.releaseInBatch();
-    this.#core.system.turn?.sendNow();
+    this.#core.system.eventLoop?.sendNow();
     return released;
   }
 

@@ -1,24 +1,24 @@
 /**
- * Combines the operations of one turn of the event loop into a single request, together with any that arrived
- * while all connections were busy. A lone operation doesn't wait for the end of the turn.
+ * Combines the operations of one iteration of the event loop into a single request, together with any that
+ * arrived while all connections were busy. A lone operation doesn't wait for the end of the iteration.
  */
-import type { Turn } from "../protocol/time.js";
+import type { EventLoop } from "../protocol/time.js";
 import { realTime } from "../runtime/real-time.js";
-import { unsentFault, type Caller } from "./caller.js";
+import { unsentFault, type Requester } from "./requester.js";
 
 /** An operation that is waiting for its result. */
 export interface Queued<Op> {
   readonly op: Op;
-  readonly caller: Caller | undefined;
+  readonly requester: Requester | undefined;
   readonly resolve: (value: unknown) => void;
   readonly reject: (error: unknown) => void;
 }
 
 export interface BatcherOptions<Op, Connection> {
-  /** The backend's name, for errors. Needed if operations have callers. */
+  /** The backend's name, for errors. Needed if operations have requesters. */
   readonly backend?: string;
   /** Without it, a request leaves as soon as the current callback has returned. */
-  readonly turn?: Turn | undefined;
+  readonly eventLoop?: EventLoop | undefined;
   /** The largest number of operations in one request. */
   readonly max: number;
   /** Calls `work` with exclusive use of a connection. Must reject in bounded time if none is available. */
@@ -33,13 +33,13 @@ export interface BatcherOptions<Op, Connection> {
 
 export interface Batcher<Op> {
   /** `T` is not checked: the caller must know what `run` resolves the operation to. */
-  add<T>(op: Op, caller?: Caller): Promise<T>;
+  add<T>(op: Op, requester?: Requester): Promise<T>;
   /** Sends all waiting operations immediately. Call it before closing the connections. */
   flush(): void;
 }
 
 export function createBatcher<Op, Connection>(options: BatcherOptions<Op, Connection>): Batcher<Op> {
-  const { backend = "", turn, use, run } = options;
+  const { backend = "", eventLoop, use, run } = options;
   let waiting: Queued<Op>[] = [];
   /** True while a request is scheduled. Operations that arrive in the meantime join it. */
   let isScheduled = false;
@@ -50,10 +50,10 @@ export function createBatcher<Op, Connection>(options: BatcherOptions<Op, Connec
   function schedule(): void {
     if (isScheduled) return;
     isScheduled = true;
-    if (turn === undefined) return realTime.nextTick(send);
+    if (eventLoop === undefined) return realTime.nextTick(send);
 
-    if (isCrowded || inFlight > 0) turn.atEnd(send);
-    else turn.afterCallback(send);
+    if (isCrowded || inFlight > 0) eventLoop.atEnd(send);
+    else eventLoop.afterCallback(send);
   }
 
   function send(): void {
@@ -92,9 +92,9 @@ export function createBatcher<Op, Connection>(options: BatcherOptions<Op, Connec
   }
 
   return {
-    add<T>(op: Op, caller?: Caller): Promise<T> {
+    add<T>(op: Op, requester?: Requester): Promise<T> {
       return new Promise((resolve, reject) => {
-        waiting.push({ op, caller, resolve: resolve as Queued<Op>["resolve"], reject });
+        waiting.push({ op, requester, resolve: resolve as Queued<Op>["resolve"], reject });
         schedule();
       });
     },
@@ -108,11 +108,11 @@ export function createBatcher<Op, Connection>(options: BatcherOptions<Op, Connec
   };
 }
 
-/** Rejects the operations whose callers have given up, and returns the others. */
+/** Rejects the operations whose requesters have given up, and returns the others. */
 export function stillWanted<Op>(backend: string, queued: readonly Queued<Op>[]): readonly Queued<Op>[] {
   let fault: Error | undefined;
-  return queued.filter(({ caller, reject }) => {
-    if (caller?.hasGivenUp() !== true) return true;
+  return queued.filter(({ requester, reject }) => {
+    if (requester?.hasGivenUp() !== true) return true;
     reject((fault ??= unsentFault(backend)));
     return false;
   });

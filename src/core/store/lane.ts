@@ -1,14 +1,14 @@
 /**
- * Sends operations of one kind, such as reads, to a store. The operations of one turn of the event loop share
- * a request, and so do those that arrive while the limit of requests in flight is reached. So the busier a
- * store is, the larger the batches become. The price: from four requests per round trip on, an operation may
- * wait for a reply first.
+ * Sends operations of one kind, such as reads, to a store. The operations of one iteration of the event loop
+ * share a request, and so do those that arrive while the limit of requests in flight is reached. So the
+ * busier a store is, the larger the batches become. The price: from four requests per round trip on, an
+ * operation may wait for a reply first.
  *
  * A batch is closed before it is sent, and nothing joins a request that is in flight. So the store reads its
- * clock and its records after each caller has asked, just as it does for separate requests.
+ * clock and its records after each requester has asked, just as it does for separate requests.
  */
 import { BackendError, type BackendErrorCode } from "../errors/errors.js";
-import type { Turn } from "../protocol/time.js";
+import type { EventLoop } from "../protocol/time.js";
 import { realTime } from "../runtime/real-time.js";
 import {
   createBatcher,
@@ -18,15 +18,18 @@ import {
   type BatcherOptions,
   type Queued,
 } from "./batcher.js";
-import { callerOfAll, type Caller } from "./caller.js";
+import { requesterOfAll, type Requester } from "./requester.js";
 import { createLimiter, type Limiter } from "./limiter.js";
 import type { LockedRecords } from "./store.js";
 
-export interface LaneOptions<Op, Result> extends Pick<BatcherOptions<Op, void>, "max" | "fits" | "turn"> {
+export interface LaneOptions<Op, Result> extends Pick<
+  BatcherOptions<Op, void>,
+  "max" | "fits" | "eventLoop"
+> {
   /** The backend's name, for errors. */
   readonly backend: string;
   /** Default: the lane's own. */
-  readonly turns?: Turns | undefined;
+  readonly limiters?: Limiters | undefined;
   readonly monotonicMs: () => number;
   readonly onlyReads?: boolean;
   readonly lockedRecords?: LockedRecords | undefined;
@@ -39,7 +42,7 @@ export interface LaneOptions<Op, Result> extends Pick<BatcherOptions<Op, void>, 
 }
 
 /** Decides when a batch is closed and sent. */
-export interface Turns {
+export interface Limiters {
   readonly ordinary: Limiter;
   readonly urgent: Limiter;
   /** Runs a request that has to be repeated. `use` is one of the above. */
@@ -47,12 +50,12 @@ export interface Turns {
 }
 
 /**
- * Lanes that share a pool must share their turns. Otherwise each would close its batch early, and that batch
- * would wait for a connection while later operations missed it.
+ * Lanes that share a pool must share their limiters. Otherwise each would close its batch early, and that
+ * batch would wait for a connection while later operations missed it.
  */
-export function createTurns(connections: number): Turns {
+export function createLimiters(connections: number): Limiters {
   const max = Math.min(connections, MAX_IN_FLIGHT);
-  // If all writes of a batch that was split queued for a turn at once, the next batch would wait for each of
+  // If all writes of a batch that was split queued at once, the next batch would wait for each of
   // them.
   const again = (use: Limiter): Limiter => {
     const few = createLimiter(max);
@@ -61,7 +64,7 @@ export function createTurns(connections: number): Turns {
   return { ordinary: createLimiter(max), urgent: createLimiter(max), again };
 }
 
-function ownTurns(): Turns {
+function ownLimiters(): Limiters {
   return {
     ordinary: createLimiter(MAX_IN_FLIGHT),
     urgent: createLimiter(MAX_IN_FLIGHT),
@@ -72,12 +75,12 @@ function ownTurns(): Turns {
 
 export interface Lane<Op, Result> {
   /** Urgent operations have batches of their own, and so never queue behind the others. */
-  add(op: Op, caller?: Caller): Promise<Result>;
+  add(op: Op, requester?: Requester): Promise<Result>;
   /** Sends the waiting operations. Call it before closing the store. */
   flush(): void;
 }
 
-/** Without a limit, operations that arrive in separate turns would never share a request. */
+/** Without a limit, operations that arrive in separate iterations would never share a request. */
 const MAX_IN_FLIGHT = 4;
 /** The store has changed nothing, and a single key may be the cause. */
 const MAY_CONCERN_ONE_KEY: ReadonlySet<BackendErrorCode> = new Set([
@@ -86,11 +89,11 @@ const MAY_CONCERN_ONE_KEY: ReadonlySet<BackendErrorCode> = new Set([
 ]);
 
 export function createLane<Op, Result>(options: LaneOptions<Op, Result>): Lane<Op, Result> {
-  const { turns = ownTurns() } = options;
-  const ordinary = batcherFor(options, turns.ordinary, turns.again(turns.ordinary));
-  const urgent = batcherFor(options, turns.urgent, turns.again(turns.urgent));
+  const { limiters = ownLimiters() } = options;
+  const ordinary = batcherFor(options, limiters.ordinary, limiters.again(limiters.ordinary));
+  const urgent = batcherFor(options, limiters.urgent, limiters.again(limiters.urgent));
   return {
-    add: (op, caller) => (caller?.isUrgent === true ? urgent : ordinary).add(op, caller),
+    add: (op, requester) => (requester?.isUrgent === true ? urgent : ordinary).add(op, requester),
     flush() {
       urgent.flush();
       ordinary.flush();
@@ -100,31 +103,31 @@ export function createLane<Op, Result>(options: LaneOptions<Op, Result>): Lane<O
 
 /**
  * A lane for conditional writes, in which a key has one write in flight. A second write waits for the first,
- * and then reports a conflict without being sent, since its read is probably out of date. Its caller reads
+ * and then reports a conflict without being sent, since its read is probably out of date. Its requester reads
  * again.
  *
  * On MongoDB, a write waits for as long as a transaction has its document. If each call for that key sent a
- * write, they would take all of the lane's turns, and no other key could be locked.
+ * write, they would take all of the lane's connections, and no other key could be locked.
  */
 export function createWriteLane<Op, Result>(
   options: LaneOptions<Op, Result>,
   keyOf: (op: Op) => string,
 ): Lane<Op, Result | "conflict"> {
   const lane = createLane(options);
-  // A renewal must not wait for other callers' writes.
+  // A renewal must not wait for other requesters' writes.
   const inFlight = {
     urgent: new Map<string, Promise<unknown>>(),
     ordinary: new Map<string, Promise<unknown>>(),
   };
   return {
     flush: () => lane.flush(),
-    add(op, caller) {
-      const writes = caller?.isUrgent === true ? inFlight.urgent : inFlight.ordinary;
+    add(op, requester) {
+      const writes = requester?.isUrgent === true ? inFlight.urgent : inFlight.ordinary;
       const key = keyOf(op);
       const earlier = writes.get(key);
       if (earlier !== undefined) return earlier.then(() => "conflict");
 
-      const write = lane.add(op, caller);
+      const write = lane.add(op, requester);
       const forget = (): boolean => writes.delete(key);
       writes.set(key, write.then(forget, forget));
       return write;
@@ -151,8 +154,8 @@ function batcherFor<Op, Result>(options: LaneOptions<Op, Result>, use: Limiter, 
       if (isAlone) return first.resolve(await one(first.op));
       results = await many([first.op, ...queued.slice(1).map(({ op }) => op)]);
     } catch (error) {
-      // A caller gave up while the batch was waiting for a connection.
-      if (hasCode(error, "BACKEND_NOT_SENT") && callerOfAll(queued).hasGivenUp())
+      // A requester gave up while the batch was waiting for a connection.
+      if (hasCode(error, "BACKEND_NOT_SENT") && requesterOfAll(queued).hasGivenUp())
         return send(queued, firstSentAt);
 
       const isLocked = lockedRecords?.isCauseOf(error) === true;
@@ -176,16 +179,16 @@ function batcherFor<Op, Result>(options: LaneOptions<Op, Result>, use: Limiter, 
     for (const each of skipped) sendAgain([each]);
   }
 
-  const turn = options.turn && keepingBatchesWhole(options.turn);
-  return createBatcher<Op, void>({ ...options, turn, use, run: (_, queued) => send(queued) });
+  const eventLoop = options.eventLoop && keepingBatchesWhole(options.eventLoop);
+  return createBatcher<Op, void>({ ...options, eventLoop, use, run: (_, queued) => send(queued) });
 }
 
 /**
- * `Turn.sendNow` would take the first release out of each batch, so that batches keep getting smaller. It
- * wouldn't even leave sooner, since these stores' drivers only write after the current callback.
+ * `EventLoop.sendNow` would take the first release out of each batch, so that batches keep getting smaller.
+ * It wouldn't even leave sooner, since these stores' drivers only write after the current callback.
  */
-function keepingBatchesWhole(turn: Turn): Turn {
-  return { ...turn, atEnd: (send) => turn.atEnd(() => realTime.nextTick(send)) };
+function keepingBatchesWhole(eventLoop: EventLoop): EventLoop {
+  return { ...eventLoop, atEnd: (send) => eventLoop.atEnd(() => realTime.nextTick(send)) };
 }
 
 /**

@@ -29,7 +29,8 @@ export function readOf<Version>(
   backend: string,
 ): Read<Version> {
   // The spread comes last, here and wherever else a renewal passes. In V8, an object that starts with a
-  // spread and then adds a field gets a hidden class of its own, which slows down every function that reads it.
+  // spread and then adds a field gets a hidden class of its own, which slows down every function that reads
+  // it.
   if (stored === undefined) return { key: undefined, ...state };
   const { value, version } = stored;
   const record = typeof value === "string" ? parseRecord(value, { backend, key: name }) : value;

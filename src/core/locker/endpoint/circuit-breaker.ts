@@ -27,7 +27,7 @@ export interface BreakerOptions {
 /**
  * Why a request is not sent: the backend has stopped replying, or this process sends more than it can answer.
  */
-export type Refusal = "silent" | "overloaded";
+export type ShedReason = "silent" | "overloaded";
 
 export class CircuitBreaker {
   readonly #system: System;
@@ -42,7 +42,7 @@ export class CircuitBreaker {
   }
 
   /** Undefined if a further request may be sent while `pending` requests are unanswered. */
-  refusal(pending: number): Refusal | undefined {
+  shedReason(pending: number): ShedReason | undefined {
     if (pending < MAX_IF_SILENT) return undefined;
 
     const now = this.#system.now();

@@ -145,11 +145,11 @@ function outageAfter({ contact, outage }: Health, failure: Failure): Outage {
   if (outage === undefined) return own;
 
   const seemedOver = contact === "replying" && !isCurrent(outage, at);
-  const isNews = seemedOver || (needsOperator(fault.code) && fault.code !== outage.reported.code);
+  const mustReport = seemedOver || (needsOperator(fault.code) && fault.code !== outage.reported.code);
   // A full server that drops a connection is still full when it replies again.
   const lacks = implies(own.lacks, outage.lacks) ? own.lacks : outage.lacks;
   const cause = own.lacks === "reply" ? outage : own;
-  return { ...cause, lacks, reported: isNews ? fault : outage.reported };
+  return { ...cause, lacks, reported: mustReport ? fault : outage.reported };
 }
 
 function abilityMissedBy({ request, fault: { code } }: Failure): Ability {

@@ -75,7 +75,7 @@ export function createHedging({ resolved, endpoints, quorum, system }: HedgingCo
   const costlyFirst = endpoints.toSorted((a, b) => Number(hasCostlyQueue(b)) - Number(hasCostlyQueue(a)));
   /** Shared by attempts that start at about the same time, so that their requests can be batched. */
   let deferred: EndpointSet = NO_ENDPOINTS;
-  let turn = 0;
+  let rotation = 0;
   let allDueAt = instant(0);
   const copies = new DelayQueue(system, COPY_DELAY_MS, (due) => {
     for (const { attempt } of due) attempt?.askDeferred();
@@ -88,7 +88,7 @@ export function createHedging({ resolved, endpoints, quorum, system }: HedgingCo
     }
   });
 
-  /** For callers without a ticket. The backends take turns if none is slow. */
+  /** For calls without a ticket. The deferred backends rotate if none is slow. */
   function chooseShared(): EndpointSet {
     if (deferred !== NO_ENDPOINTS || !areAllVoting()) return deferred;
 
@@ -98,12 +98,12 @@ export function createHedging({ resolved, endpoints, quorum, system }: HedgingCo
       return NO_ENDPOINTS;
     }
 
-    turn++;
-    const inTurn = endpoints.map((_, i) => endpoints[(i + turn) % endpoints.length] as Endpoint);
-    return (deferred = slowestOf(inTurn));
+    rotation++;
+    const rotated = endpoints.map((_, i) => endpoints[(i + rotation) % endpoints.length] as Endpoint);
+    return (deferred = slowestOf(rotated));
   }
 
-  /** Waiters don't take turns, so that they meet the holder's lock on the backends that they ask. */
+  /** For waiters they don't rotate, so that waiters meet the holder's lock on the backends that they ask. */
   function chooseBeside(queues: EndpointSet): EndpointSet {
     const others = costlyFirst.filter(({ index }) => !has(queues, index));
     if (queues === NO_ENDPOINTS || others.length < deferrable || !areAllVoting()) return NO_ENDPOINTS;

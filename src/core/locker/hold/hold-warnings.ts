@@ -3,7 +3,7 @@
  * has long resolved. Each warning is given once, however many keys the call has locked.
  */
 import { formatValue, type LossReason } from "../../errors/errors.js";
-import { CALLERS } from "../../options/caller-kinds.js";
+import { CALL_KINDS } from "../../options/call-kinds.js";
 import type { ResolvedAcquire } from "../../options/calls.js";
 import type { Reporter } from "../report/reporter.js";
 
@@ -17,9 +17,9 @@ export class HoldWarnings {
   #mayBeForgotten: boolean;
   #hasWarnedOfLoss = false;
 
-  constructor(reporter: Reporter, { caller, keepAlive, mayBeForgotten }: ResolvedAcquire) {
+  constructor(reporter: Reporter, { callKind, keepAlive, mayBeForgotten }: ResolvedAcquire) {
     this.#reporter = reporter;
-    this.#isManual = CALLERS[caller].heldBy === "application";
+    this.#isManual = CALL_KINDS[callKind].heldBy === "application";
     this.#keepAlive = keepAlive;
     this.#mayBeForgotten = mayBeForgotten;
   }

@@ -53,7 +53,7 @@ export class Renewer<Lease extends Extendable = Extendable> {
   readonly #renewals = new Set<Renewal<Lease>>();
   /** By due time. Leases that share a timer also share their requests. */
   readonly #soon = new Map<number, { readonly timer: Timer; readonly renewals: Set<Renewal<Lease>> }>();
-  readonly #inTurn = createLimiter(MAX_UNANSWERED);
+  readonly #limiter = createLimiter(MAX_UNANSWERED);
   #next: { readonly timer: Timer; readonly at: Instant } | undefined;
   #blockedMs = 0;
   #countedUntil = -Infinity;
@@ -195,7 +195,7 @@ export class Renewer<Lease extends Extendable = Extendable> {
     const isWatched = renewal.ttlMs === 0 || renewal.extending;
     renewal.extending = true;
     this.#schedule(renewal);
-    if (!isWatched) void this.#inTurn(() => this.#extend(renewal));
+    if (!isWatched) void this.#limiter(() => this.#extend(renewal));
   }
 
   async #extend(renewal: Renewal<Lease>): Promise<void> {

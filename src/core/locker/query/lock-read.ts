@@ -105,7 +105,7 @@ export class LockRead {
     this.#readings = readings;
     let isOver = false;
     let grace: Deadline | undefined;
-    const caller = { hasGivenUp: () => isOver };
+    const requester = { hasGivenUp: () => isOver };
     // An endpoint that is still connecting has no request in flight, so it would never be overdue.
     const overdueInMs = (): number =>
       Math.max(
@@ -129,7 +129,7 @@ export class LockRead {
         grace ??= new Deadline(system, wait, () => resolve(this.#verdict()));
       };
       for (const endpoint of endpoints) {
-        const reading = this.#queue.read(endpoint, key, caller);
+        const reading = this.#queue.read(endpoint, key, requester);
         reading.then((each) => onReading(endpoint.index, each)).catch(reject);
       }
     });

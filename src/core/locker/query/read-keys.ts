@@ -26,7 +26,7 @@ export async function readKeys(
   keys: readonly string[],
 ): Promise<KeysRead> {
   const records = await Promise.all(
-    keys.map((key) => query(core, endpoint, (session, caller) => session.inspect(key, caller))),
+    keys.map((key) => query(core, endpoint, (session, requester) => session.inspect(key, requester))),
   );
 
   // The status is read last. Suppose A said that it is in service, and then lost its data before the key was

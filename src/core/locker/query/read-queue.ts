@@ -13,7 +13,7 @@
 import type { BackendError } from "../../errors/errors.js";
 import { elapsedMs, type Instant } from "../../protocol/time.js";
 import { createBatcher, type Batcher, type Queued } from "../../store/batcher.js";
-import type { Caller } from "../../store/backend.js";
+import type { Requester } from "../../store/backend.js";
 import { createLimiter, type Limiter } from "../../store/limiter.js";
 import type { LockerCore } from "../core.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
@@ -52,7 +52,7 @@ export class ReadQueue {
     this.#keys = core.endpoints.map((endpoint) =>
       createBatcher<QueuedKey, void>({
         backend: endpoint.backend.name,
-        turn: core.system.turn,
+        eventLoop: core.system.eventLoop,
         max: KEYS_PER_BATCH,
         use: this.#createLimiter(),
         run: (_, batch) => this.#readBatch(endpoint, batch),
@@ -64,9 +64,9 @@ export class ReadQueue {
    * Reads one key on one backend. Rejects with `CLOSED`, or with `BACKEND_NOT_SENT` if the result is no
    * longer needed.
    */
-  read(endpoint: Endpoint, key: string, caller: Caller): Promise<Reading> {
+  read(endpoint: Endpoint, key: string, requester: Requester): Promise<Reading> {
     const batcher = this.#keys[endpoint.index] as Batcher<QueuedKey>;
-    return batcher.add({ key, queuedAt: this.#core.system.now() }, caller);
+    return batcher.add({ key, queuedAt: this.#core.system.now() }, requester);
   }
 
   /**

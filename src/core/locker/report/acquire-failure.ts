@@ -35,19 +35,19 @@ export async function orAcquireFailure<T>(acquiring: Promise<T>): Promise<T | Ac
   try {
     return await acquiring;
   } catch (error) {
-    const refused = refusalOf(error);
-    if (refused === undefined) throw error;
-    return refused;
+    const failure = acquireFailureOf(error);
+    if (failure === undefined) throw error;
+    return failure;
   }
 }
 
-export function refusalOf(error: unknown): AcquireFailure | undefined {
-  if (error instanceof LockHeldError) return refusal(error.splitVote ? "contended" : "held", error);
-  if (error instanceof NoQuorumError) return refusal("no-quorum", error);
-  return error instanceof QuarantinedError ? refusal("quarantined", error) : undefined;
+export function acquireFailureOf(error: unknown): AcquireFailure | undefined {
+  if (error instanceof LockHeldError) return failureWith(error.splitVote ? "contended" : "held", error);
+  if (error instanceof NoQuorumError) return failureWith("no-quorum", error);
+  return error instanceof QuarantinedError ? failureWith("quarantined", error) : undefined;
 }
 
-function refusal(reason: AcquireFailureReason, error: AcquireFailure["error"]): AcquireFailure {
+function failureWith(reason: AcquireFailureReason, error: AcquireFailure["error"]): AcquireFailure {
   const { key, votes, attempts, waitedMs, retryAfterMs } = error;
   return { reason, error, key, votes, attempts, waitedMs, retryAfterMs };
 }

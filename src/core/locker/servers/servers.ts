@@ -61,7 +61,7 @@ export class Servers implements EndpointObserver, Surveyor {
    * other servers may be a quorum. Suppose A and B have restarted, and a client that lists A, B and D has
    * stamped them. If it ignored that C still has the stamp of ABC, both lists could keep locking permanently.
    */
-  get isRefused(): boolean {
+  get seesOtherStamp(): boolean {
     return this.endpoints.some(({ otherStamp }) => otherStamp !== undefined);
   }
 
@@ -109,7 +109,7 @@ export class Servers implements EndpointObserver, Surveyor {
    * other stamp.
    */
   initialize({ force }: { readonly force: boolean }): Promise<void> {
-    if (force && !this.isRefused) this.remembered ??= stampOf(listOf(this.#parts.resolved.deployment));
+    if (force && !this.seesOtherStamp) this.remembered ??= stampOf(listOf(this.#parts.resolved.deployment));
     return survey(this.#parts, this, { isInit: true });
   }
 
@@ -119,7 +119,7 @@ export class Servers implements EndpointObserver, Surveyor {
     // A session returns the same identity object for as long as the metadata record is unchanged.
     if (reply.identity !== endpoint.identity) this.#identify(endpoint, reply.identity);
     this.#recordStatus(endpoint, reply);
-    if (this.remembered === undefined && !this.isRefused) this.remembered = reply.identity?.stamp;
+    if (this.remembered === undefined && !this.seesOtherStamp) this.remembered = reply.identity?.stamp;
 
     this.hasStarted ||= endpoint.blank === undefined && endpoint.quarantine === undefined;
     if (this.hasStarted) this.#reports.onReply(endpoint, reply);

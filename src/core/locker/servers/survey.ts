@@ -19,7 +19,7 @@ import { Deadline } from "../time/deadline.js";
 export interface Surveyor {
   readonly endpoints: readonly Endpoint[];
   readonly remembered: Stamp | undefined;
-  readonly isRefused: boolean;
+  readonly seesOtherStamp: boolean;
   problem(): unknown;
   forget(endpoint: Endpoint): void;
 }
@@ -55,7 +55,7 @@ export async function survey(
 
 async function readAll(parts: LockerParts, client: Surveyor): Promise<readonly Answer<StatusReply>[]> {
   const { endpoints } = client;
-  const refusals = endpoints.map(({ otherStamp }) => otherStamp);
+  const otherStamps = endpoints.map(({ otherStamp }) => otherStamp);
   const wasStopped = client.problem() !== undefined;
 
   // A client that knows its stamp needs no particular reply, so a hung server must not hold up the others.
@@ -71,7 +71,7 @@ async function readAll(parts: LockerParts, client: Surveyor): Promise<readonly A
 
   for (const endpoint of wasStopped && !replies.some(isOtherStamp) ? endpoints : []) {
     const reply = replies[endpoint.index];
-    const hasRefusedSince = endpoint.otherStamp !== refusals[endpoint.index];
+    const hasRefusedSince = endpoint.otherStamp !== otherStamps[endpoint.index];
     if ((reply === undefined || reply instanceof BackendError) && !hasRefusedSince) client.forget(endpoint);
   }
   return replies;

@@ -170,7 +170,7 @@ function summarize(
   const votes = endpoints.length - impaired.length;
   return {
     impaired,
-    hasQuorum: votes >= quorum && !servers.isRefused,
+    hasQuorum: votes >= quorum && !servers.seesOtherStamp,
     counts: countsText({ votes, size: endpoints.length, quorum }),
   };
 }

@@ -37,7 +37,7 @@ export function warnOfOutages(core: LockerCore): void {
  */
 export function warnIfQuorumLost(core: LockerCore): void {
   const { servers, reporter } = core;
-  if (!servers.hasStarted || servers.isRefused) return;
+  if (!servers.hasStarted || servers.seesOtherStamp) return;
   const mayVote = (each: Endpoint): boolean =>
     !["faulty", "quarantined"].includes(backendStatus(core, each).state);
   if (!servers.areEnough(mayVote) && reporter.recordIncident("quorum") === "new")

@@ -7,7 +7,7 @@
  */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { createInterruption, type Interruption } from "./interruption.js";
-import { CALLERS } from "../../options/caller-kinds.js";
+import { CALL_KINDS } from "../../options/call-kinds.js";
 import type { ResolvedAcquire } from "../../options/calls.js";
 
 export class Drain {
@@ -42,8 +42,8 @@ export class Drain {
   }
 
   /** Interrupts when the current call must fail with `CLOSED`. */
-  closingFor({ caller }: Pick<ResolvedAcquire, "caller">): Interruption {
-    switch (CALLERS[caller].servedUntil) {
+  closingFor({ callKind }: Pick<ResolvedAcquire, "callKind">): Interruption {
+    switch (CALL_KINDS[callKind].servedUntil) {
       case "drain":
         return this.#draining;
       case "drained":

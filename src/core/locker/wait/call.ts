@@ -1,6 +1,6 @@
 /** One call for one lock, as the parts of `acquire.ts` see it. */
 import type { LocalLease } from "../../errors/errors.js";
-import type { CallerKind } from "../../options/caller-kinds.js";
+import type { CallKind } from "../../options/call-kinds.js";
 import type { ResolvedAcquire } from "../../options/calls.js";
 import type { LockerCore } from "../core.js";
 import type { Holders } from "../query/holders.js";
@@ -30,7 +30,7 @@ export interface Call {
   readonly core: LockerCore;
   readonly key: string;
   readonly options: ResolvedAcquire;
-  readonly kind: CallerKind;
+  readonly kind: CallKind;
   readonly wait: Wait;
   /** Fires when the locker closes, or when a drain rules this call out. */
   readonly closing: Interruption;

@@ -198,8 +198,8 @@ export class Waiter {
 
   /** A semaphore's requests outlive its calls, and their signal is only the semaphore's way to end them. */
   #hasOwnSignal(): boolean {
-    const { signal, caller } = this.#call.options;
-    return signal !== undefined && caller !== "permitLine";
+    const { signal, callKind } = this.#call.options;
+    return signal !== undefined && callKind !== "permitLine";
   }
 
   // Ending

@@ -121,11 +121,11 @@ async function handOver({ ben, read, write, say }: Stage, adas: Lease): Promise<
   );
 
   // She does not know that she was paused, and does not check her lease first.
-  const refusal = refusalOf(() => write(adas, "Ada: 99 pairs"));
+  const rejection = rejectionOf(() => write(adas, "Ada: 99 pairs"));
   await say(
     `5. Ada wakes up and tries to write, but is ${good("rejected")}`,
-    `The database responds: "${refusal}".`,
-    `Had she checked her lease first, it would have said: "${refusalOf(() => adas.assertHeld())}".`,
+    `The database responds: "${rejection}".`,
+    `Had she checked her lease first, it would have said: "${rejectionOf(() => adas.assertHeld())}".`,
     `The inventory still reads "${read()}". Nothing was lost.`,
   );
 
@@ -176,7 +176,7 @@ function voteText({ vote, code }: VoteReport): string {
   return code === "BACKEND_NOT_CONNECTED" || code === "BACKEND_DISCONNECTED" ? "dead" : (code ?? "failed");
 }
 
-function refusalOf(run: () => void): string {
+function rejectionOf(run: () => void): string {
   try {
     run();
   } catch (error) {

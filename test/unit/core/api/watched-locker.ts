@@ -35,7 +35,7 @@ export function watchedLocker({ time, memoryBackends }: Stage) {
   locker.on("warning", () => undefined);
 
   const { closing, draining, drain } = QuorumLocker.coreOf(locker);
-  const listeners = watchListeners([closing, draining, drain.closingFor({ caller: "callback" })]);
+  const listeners = watchListeners([closing, draining, drain.closingFor({ callKind: "callback" })]);
   return { locker, system, links, writes, timers, isKeptAlive, listeners, collections: watchCollections() };
 }
 

@@ -1,6 +1,6 @@
 /** Operations of one turn share requests, over a few connections. */
 import { describe, expect, test } from "vitest";
-import { processTurn } from "../../../../src/core/store/turn.js";
+import { processEventLoop } from "../../../../src/core/store/event-loop.js";
 import { createBatcher, type Queued } from "../../../../src/core/store/batcher.js";
 
 interface Op {
@@ -183,7 +183,7 @@ test("a lone operation leaves after its callback, and those behind it share the 
   const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
   const batcher = createBatcher<number, void>({
     max: 10,
-    turn: processTurn,
+    eventLoop: processEventLoop,
     use: (work) => work(),
     async run(_, queued) {
       batches.push(queued.map(({ op }) => op));

@@ -5,7 +5,7 @@ import type { BackendError } from "../../../../src/core/errors/errors.js";
 import { createLocker } from "../../../../src/index.js";
 import type { BackendSession } from "../../../../src/core/store/backend.js";
 import { outcomesOf } from "../../../../src/core/store/counted-batch.js";
-import type { Caller } from "../../../../src/core/store/caller.js";
+import type { Requester } from "../../../../src/core/store/requester.js";
 import { openSession } from "../../../../src/core/store/session.js";
 import type { Store } from "../../../../src/core/store/store.js";
 import { createVirtualTime } from "../../../../src/testing/index.js";
@@ -62,7 +62,7 @@ async function acquire(
   session: BackendSession,
   key: string,
   owner = ALICE,
-  caller?: Caller,
+  caller?: Requester,
 ): Promise<string> {
   const request = { key, owner, ttlMs: 10_000, proposal: proposal() };
   return session.acquire(request, caller).then(

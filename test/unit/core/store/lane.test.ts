@@ -2,9 +2,9 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { BackendError } from "../../../../src/core/errors/errors.js";
-import { RENEWALS, unsentFault } from "../../../../src/core/store/caller.js";
-import { createLane, createTurns, createWriteLane } from "../../../../src/core/store/lane.js";
-import { processTurn } from "../../../../src/core/store/turn.js";
+import { RENEWALS, unsentFault } from "../../../../src/core/store/requester.js";
+import { createLane, createLimiters, createWriteLane } from "../../../../src/core/store/lane.js";
+import { processEventLoop } from "../../../../src/core/store/event-loop.js";
 
 /** A lane whose earlier replies have taken this long. */
 async function laneAfter(repliesMs: readonly number[], { hasPool = true, connections = Infinity } = {}) {
@@ -18,7 +18,7 @@ async function laneAfter(repliesMs: readonly number[], { hasPool = true, connect
     backend: "test",
     max: 3,
     monotonicMs: () => clock.nowMs,
-    turns: hasPool ? createTurns(connections) : undefined,
+    limiters: hasPool ? createLimiters(connections) : undefined,
     one: (op) => many([op]),
     many,
   });
@@ -77,7 +77,7 @@ test("the writes of a batch that was split take turns with later batches", async
     backend: "test",
     max: 8,
     monotonicMs: () => 0,
-    turns: createTurns(1),
+    limiters: createLimiters(1),
     async one(op) {
       sent.push(op);
       if (op === "a") later = lane.add("later");
@@ -161,7 +161,7 @@ test("manual releases that arrive together stay in one batch", async () => {
   const lane = createLane<string, unknown>({
     backend: "test",
     max: 10,
-    turn: processTurn,
+    eventLoop: processEventLoop,
     monotonicMs: () => 0,
     one: (op) => many([op]),
     many,
@@ -170,7 +170,7 @@ test("manual releases that arrive together stay in one batch", async () => {
 
   const releases = ["a", "b", "c"].map((op) => {
     const released = lane.add(op);
-    processTurn.sendNow();
+    processEventLoop.sendNow();
     return released;
   });
   await Promise.all(releases);

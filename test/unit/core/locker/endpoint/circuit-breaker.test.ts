@@ -5,7 +5,8 @@ import { startedStage } from "../stage.js";
 
 const MANY = 512;
 
-const refuses = (breaker: CircuitBreaker, pending: number): boolean => breaker.refusal(pending) === "silent";
+const refuses = (breaker: CircuitBreaker, pending: number): boolean =>
+  breaker.shedReason(pending) === "silent";
 
 /** The breaker has been asked once, and the process has since had a moment to read its sockets. */
 async function breakerAfter(silentMs: number, { isSpare = true } = {}) {

@@ -1,5 +1,5 @@
 /** Who asks for a lock. Apart from its options, this is all that makes one acquire differ from another. */
-export interface CallerKind {
+export interface CallKind {
   /**
    * Who ends the lease.
    * - "application": no call is left that could reject after a loss, so the locker warns instead.
@@ -22,7 +22,7 @@ export interface CallerKind {
   readonly namesHolder: boolean;
 }
 
-export type CallerName =
+export type CallKindName =
   | "manual"
   | "callback"
   | "leader"
@@ -32,7 +32,7 @@ export type CallerName =
   | "permitTry"
   | "permitLine";
 
-export const CALLERS: Readonly<Record<CallerName, CallerKind>> = {
+export const CALL_KINDS: Readonly<Record<CallKindName, CallKind>> = {
   /** `acquire` and `tryAcquire`. */
   manual: { heldBy: "application", servedUntil: "drained", waits: "in-turn", namesHolder: true },
   /** `withLock`, `withPermit`, `withRead` and `withWrite`. */

@@ -1,8 +1,8 @@
 /**
- * Decides when a busy store's batch leaves: at the end of the turn of the event loop, so that calls from
+ * Decides when a busy store's batch leaves: at the end of the iteration of the event loop, so that calls from
  * separate HTTP requests share it. `process.nextTick` would run after each of their callbacks.
  */
-import type { Turn } from "../protocol/time.js";
+import type { EventLoop } from "../protocol/time.js";
 import { realTime } from "../runtime/real-time.js";
 
 let waiting = new Set<() => void>();
@@ -11,8 +11,8 @@ let hasBegun = false;
 let isHurried = false;
 let hasSentNow = false;
 
-/** The turns of this process's event loop. */
-export const processTurn: Turn = { atEnd, afterCallback, hurry, sendNow };
+/** The iterations of this process's event loop. */
+export const processEventLoop: EventLoop = { atEnd, afterCallback, hurry, sendNow };
 
 function atEnd(send: () => void): void {
   add(send);
@@ -54,7 +54,7 @@ function endCallback(): void {
 }
 
 function add(send: () => void): void {
-  // `process.exit()` ends the turn too, and a release that stayed behind would block its key until it
+  // `process.exit()` ends the iteration too, and a release that stayed behind would block its key until it
   // expires.
   if (waiting.size === 0) process.on("exit", sendWaiting);
   waiting.add(send);
