@@ -169,8 +169,13 @@ export function verdict(tally: Tally, now: Instant): Verdict {
   // The deadline is checked first. If the client was paused, a quorum of grants may arrive after those locks
   // have expired and another client has taken the key.
   if (now >= tally.winBefore) return "lost";
-  if (hasQuorum(tally, isConfirmed)) return "won";
+  if (isTokenStored(tally)) return "won";
   return hasQuorum(tally, mayConfirm) ? "pending" : "lost";
+}
+
+/** True if a quorum has the lock, and is known to store the token. */
+export function isTokenStored(tally: Tally): boolean {
+  return hasQuorum(tally, isConfirmed);
 }
 
 function hasQuorum({ quorum, states }: Tally, counts: (state: VoteState) => boolean): boolean {
@@ -238,7 +243,7 @@ function hasVoted(state: VoteState): boolean {
  * backends that haven't replied.
  */
 export function freeInMs(tally: Tally, presumedMs: readonly number[] = NONE): number | undefined {
-  if (hasQuorum(tally, isConfirmed)) return undefined;
+  if (isTokenStored(tally)) return undefined;
 
   const waitsMs = tally.votes.map((vote, i) => {
     if (vote === undefined) return presumedMs[i] ?? Infinity;
