@@ -56,6 +56,17 @@ export function tableIn(result: unknown): FoundTable | undefined {
   });
 }
 
+/** The server puts this before the name of a schema or a database. */
+export const SCHEMA_LABEL = "quorum-lock: schema ";
+
+export function schemaIn(result: unknown): string | undefined {
+  return findNested(result, (value) =>
+    typeof value === "string" && value.startsWith(SCHEMA_LABEL)
+      ? value.slice(SCHEMA_LABEL.length)
+      : undefined,
+  );
+}
+
 export function markIn(result: unknown): number | undefined {
   return findNested(result, (value) =>
     typeof value === "string" ? tokenIn(LABELED_MARK.exec(value)?.[1]) : undefined,

@@ -46,10 +46,9 @@ export interface SqlGuard<Tx> {
    * Creates the table of marks, unless it exists. Several hosts may call it at once. Once the table exists,
    * it needs no CREATE privilege.
    *
-   * @throws MarkTableMissingError if only another schema or database has a table of that name, because a
-   * second table would let stale writes through. Say which one you mean with a qualified `table`. On MySQL,
-   * it only sees the tables on which its user has a privilege, so services with different default databases
-   * should always qualify it.
+   * @throws InvalidOptionError if `table` is {@link MarksTableOptions.table | ambiguous}.
+   * @throws MarkTableMissingError if `table` is unqualified and only another schema has a table of that name,
+   * because a second table would let stale writes through.
    */
   createTable(): Promise<void>;
 }
@@ -59,7 +58,11 @@ export interface MarksTableOptions {
   /**
    * The table of marks, such as "shop.marks". Default "quorum_lock_marks". An unqualified name refers to
    * PostgreSQL's `public` schema, regardless of `search_path`, or to the default database of a MySQL
-   * connection.
+   * connection. **All writers of the same data must share one table, and services with separate locks must
+   * not.**
+   *
+   * So `postgresGuard` and `mysqlGuard` throw `INVALID_OPTION` where an unqualified name is ambiguous: if
+   * PostgreSQL's current schema isn't `public`, or if the MySQL user has access to a second database.
    */
   readonly table?: string | undefined;
 }
@@ -109,24 +112,13 @@ export interface SqlDatabase<Tx> extends TransactionPool<Tx> {
   readonly table: string;
   /** Looks for a table with that name in every schema or database, and prefers our own. */
   findTable(): Promise<FoundTable | undefined>;
-  /**
-   * Creates the table. If its place depends on the connection, it looks again first, and obeys `mayCreate`.
-   */
-  createTable(mayCreate: (found: FoundTable | undefined) => boolean): Promise<void>;
+  /** Throws `INVALID_OPTION` if the table's name is ambiguous; see {@link refuseAmbiguousTable}. */
+  checkTableName(): Promise<void>;
+  createTable(): Promise<unknown>;
 }
 
 /** @internal */
 export function sqlGuard<Tx>(database: SqlDatabase<Tx>, settings: SqlSettings): SqlGuard<Tx> {
-  function mayCreate(found: FoundTable | undefined): boolean {
-    // `IF NOT EXISTS` fails without the CREATE privilege, even if the table exists.
-    if (found?.isOurs === true) return false;
-    // Suppose that two services with different default databases write the same rows. If each had a table of
-    // its own, neither would see the other's marks.
-    if (found !== undefined && settings.schema === undefined)
-      throw new MarkTableMissingError(database.table, { existingTable: found.name });
-    return true;
-  }
-
   return {
     async transaction(lease, callback) {
       const call = `${settings.call}.transaction`;
@@ -138,9 +130,44 @@ export function sqlGuard<Tx>(database: SqlDatabase<Tx>, settings: SqlSettings): 
 
     async createTable() {
       await refuseNesting(`${settings.call}.createTable`);
-      if (mayCreate(await database.findTable())) await database.createTable(mayCreate);
+      await database.checkTableName();
+
+      const found = await database.findTable();
+      // `IF NOT EXISTS` fails without the CREATE privilege, even if the table exists.
+      if (found?.isOurs === true) return;
+      if (found !== undefined && settings.schema === undefined)
+        throw new MarkTableMissingError(database.table, { existingTable: found.name });
+      await database.createTable();
     },
   };
+}
+
+const unambiguousPools = new WeakSet<object>();
+
+/**
+ * Demands a qualified `table` if `findAmbiguity` resolves to a reason. A pool that has passed isn't asked
+ * again.
+ *
+ * Suppose that two services with different default databases write the same rows. With a table each, neither
+ * would see the other's marks, and a stale write would pass. Or suppose that two tenants have their own
+ * schemas and their own locks. With one table, they would reject each other's valid tokens. An existing table
+ * proves nothing, because a migration or the other tenant may have created it.
+ *
+ * @internal
+ */
+export async function refuseAmbiguousTable(
+  pool: object,
+  { call, schema, name }: SqlSettings,
+  findAmbiguity: () => Promise<string | undefined>,
+): Promise<void> {
+  if (schema !== undefined || unambiguousPools.has(pool)) return;
+
+  const reason = await findAmbiguity();
+  if (reason === undefined) return void unambiguousPools.add(pool);
+  const message =
+    `the table ${name} is ambiguous, because ${reason}. Pass { table: "SCHEMA.${name}" } to ${call}(): ` +
+    "one table for all writers of the same data, and separate tables for separate locks";
+  throw new InvalidOptionError({ call, name: "table" }, "a qualified name", name, message);
 }
 
 /** Returns a guard's `query` or `execute`, which runs one statement in a transaction of its own. @internal */

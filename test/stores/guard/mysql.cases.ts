@@ -7,7 +7,7 @@ import { checkMysqlToken, mysqlGuard, mysqlMarksSchema } from "../../../src/guar
 import { describeWithServer } from "../../tools/servers/needs.js";
 import type { RunningServer } from "../../tools/servers/running-server.js";
 import { isMariadb, startMysql, type MysqlServerName } from "../../tools/servers/start-sql.js";
-import { DATA_TABLES, settled, testSqlGuard } from "./sql.js";
+import { DATA_TABLES, NEEDS_TABLE, settled, testSqlGuard } from "./sql.js";
 import { mysqlDriver, testGuardedTransaction } from "./transaction.cases.js";
 
 const LEVELS = ["READ UNCOMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"] as const;
@@ -78,6 +78,41 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
     describe("a guarded transaction", () =>
       testGuardedTransaction(mysqlDriver(callbackMysql, "promises"), () => server.url));
 
+    test("a user with access to a second database must name its table, even if it can't see another", async ({
+      onTestFinished,
+    }) => {
+      for (const service of ["shop", "billing"]) {
+        await pool.query(`CREATE DATABASE ${service}`);
+        await pool.query(`CREATE USER ${service} IDENTIFIED BY 'Secret-1'`);
+        await pool.query(`GRANT ALL ON ${service}.* TO ${service}`);
+      }
+      const open = (service: string): mysql.Pool => {
+        const own = mysql.createPool(`mysql://${service}:Secret-1@127.0.0.1:${server.port}/${service}`);
+        onTestFinished(() => own.end());
+        return own;
+      };
+      const [shop, stale] = [mysqlGuard(open("shop")), { key: "account:7", token: 33 }];
+      await shop.createTable();
+      await shop.query({ ...stale, token: 34 }, "DO 1");
+      await pool.query("CREATE TABLE shop.accounts (balance int)");
+      await pool.query("GRANT UPDATE ON shop.accounts TO billing");
+
+      const billing = open("billing");
+      await expect(mysqlGuard(billing).createTable()).rejects.toMatchObject(NEEDS_TABLE);
+      await expect(checkMysqlToken(billing, stale)).rejects.toMatchObject(NEEDS_TABLE);
+      // A migration creates the second table anyway.
+      await billing.query(mysqlMarksSchema());
+      await expect(mysqlGuard(billing).createTable()).rejects.toMatchObject(NEEDS_TABLE);
+      await expect(mysqlGuard(billing).query(stale, "DO 1")).rejects.toMatchObject(NEEDS_TABLE);
+
+      const table = "shop.quorum_lock_marks";
+      await pool.query(`GRANT SELECT, INSERT, UPDATE ON ${table} TO billing`);
+      await mysqlGuard(billing, { table }).createTable();
+      await expect(mysqlGuard(billing, { table }).query(stale, "DO 1")).rejects.toMatchObject({
+        highest: 34,
+      });
+    });
+
     test("refuses outside of a transaction", async () => {
       const connection = await connect();
       for (const resource of [connection, pool]) {
@@ -123,7 +158,7 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
       await pool.query(mysqlMarksSchema({ table: "odd_marks" }));
       await pool.query(`INSERT INTO odd_marks (k, token) VALUES ('k', ${2n ** 62n})`);
       await expect(
-        mysqlGuard(pool, { table: "odd_marks" }).query({ key: "k", token: 1 }, "DO 1"),
+        mysqlGuard(pool, { table: "test.odd_marks" }).query({ key: "k", token: 1 }, "DO 1"),
       ).rejects.toMatchObject({
         code: "MARK_CORRUPT",
       });
@@ -141,7 +176,7 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
         );
 
         await expect(checkMysqlToken(connection, { key, token: 1 })).rejects.toThrow(NoTransactionError);
-        await mysqlGuard(ownPool).query({ key, token: 3 }, "DO 1");
+        await mysqlGuard(ownPool, { table: "test.quorum_lock_marks" }).query({ key, token: 3 }, "DO 1");
         for (const tx of [connection, connection.promise()]) {
           await connection.promise().query("START TRANSACTION");
           await checkMysqlToken(tx, { key, token: 3 });

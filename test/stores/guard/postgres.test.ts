@@ -1,6 +1,6 @@
 import { createRequire } from "node:module";
 import pg from "pg";
-import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { NoTransactionError, StaleTokenError } from "../../../src/core/errors/errors.js";
 import {
   checkPostgresToken,
@@ -13,7 +13,7 @@ import type { RunningServer } from "../../tools/servers/running-server.js";
 import { startPostgres } from "../../tools/servers/start-sql.js";
 import { planOf, runHolders } from "./holders.js";
 import { testRandomPrograms } from "./programs.cases.js";
-import { DATA_TABLES, settled, testSqlGuard } from "./sql.js";
+import { DATA_TABLES, NEEDS_TABLE, settled, testSqlGuard } from "./sql.js";
 import { postgresDriver } from "./transaction.cases.js";
 
 const LEVELS = ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"] as const;
@@ -75,6 +75,39 @@ await describeWithServer("postgres", "checkPostgresToken", () => {
   });
 
   testRandomPrograms(postgresDriver(pg), () => server.url, 100);
+
+  async function poolOfNewRole(role: string): Promise<pg.Pool> {
+    await pool.query(`CREATE ROLE ${role} LOGIN`);
+    const own = new pg.Pool({ host: "127.0.0.1", port: server.port, user: role, database: "postgres" });
+    onTestFinished(() => own.end());
+    return own;
+  }
+
+  test("a tenant with its own schema must name its table, even if public has one", async () => {
+    const [tenant, lease] = [await poolOfNewRole("acme"), { key: "invoice:1", token: 33 }];
+    await pool.query("CREATE SCHEMA AUTHORIZATION acme; GRANT ALL ON quorum_lock_marks TO acme");
+    await postgresGuard(pool).query({ ...lease, token: 34 }, "SELECT 1");
+
+    await expect(postgresGuard(tenant).createTable()).rejects.toMatchObject(NEEDS_TABLE);
+    await expect(postgresGuard(tenant).query(lease, "SELECT 1")).rejects.toMatchObject(NEEDS_TABLE);
+
+    const own = postgresGuard(tenant, { table: "acme.quorum_lock_marks" });
+    await own.createTable();
+    await own.query(lease, "SELECT 1");
+  });
+
+  test("a role without privileges in public is told about the table option", async () => {
+    const [guest, lease] = [await poolOfNewRole("guest"), { key: "k", token: 1 }];
+    await pool.query("REVOKE CREATE ON SCHEMA public FROM PUBLIC");
+
+    await expect(postgresGuard(guest, { table: "new_marks" }).createTable()).rejects.toMatchObject(
+      NEEDS_TABLE,
+    );
+    await expect(postgresGuard(guest).query(lease, "SELECT 1")).rejects.toMatchObject(NEEDS_TABLE);
+    await expect(postgresGuard(guest, { table: "public.new_marks" }).createTable()).rejects.toMatchObject({
+      code: "42501",
+    });
+  });
 
   test("guards with the oldest pg", async () => {
     const oldestPg = createRequire(import.meta.url)("pg-8.9") as typeof pg;

@@ -11,6 +11,13 @@ export const DATA_TABLES = [
   "CREATE TABLE history (id int, n bigint, token bigint NOT NULL, PRIMARY KEY (id, n))",
 ];
 
+/** The error that asks for the `table` option. */
+export const NEEDS_TABLE: object = {
+  code: "INVALID_OPTION",
+  option: "table",
+  message: expect.stringContaining("{ table: "),
+};
+
 interface Connection {
   query(sql: string): Promise<unknown>;
 }

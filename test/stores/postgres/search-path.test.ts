@@ -92,7 +92,9 @@ await describeWithServer("pgbouncer", "whatever the search_path", () => {
       outcomes.push(lease !== undefined);
     }
     expect(outcomes).toEqual([true, false, false]);
-    const [first, second, third] = pools.map((each) => postgresGuard(each));
+    const [first, second, third] = pools.map((each) =>
+      postgresGuard(each, { table: "public.quorum_lock_marks" }),
+    );
     await pools[1]?.query(postgresMarksSchema());
     await first?.query({ key: "k", token: 34 }, "SELECT 1");
     await expect(second?.query({ key: "k", token: 33 }, "SELECT 1")).rejects.toMatchObject({ highest: 34 });
