@@ -71,13 +71,13 @@ export interface MarksTableOptions {
 export interface SqlGuardOptions extends MarksTableOptions {
   /**
    * The longest pause between two statements, in milliseconds. After that, the server ends the session and
-   * rolls back, so that a frozen holder can't block the next one indefinitely. Default 10,000, and at most a
-   * day. MySQL and MariaDB round it up to whole seconds.
+   * rolls back, so that a holder that freezes there can't block the next one. It doesn't limit a statement.
+   * Default 10,000, and at most a day. MySQL and MariaDB round it up to whole seconds.
    */
   readonly idleTimeoutMs?: number | undefined;
   /**
    * How long the guard waits for another transaction on the key before it throws `GUARD_BLOCKED`, in
-   * milliseconds. The default is `idleTimeoutMs` plus 5,000, which outlasts a frozen holder. A shorter lock
+   * milliseconds. The default is `idleTimeoutMs` plus 5,000, which outlasts an idle holder. A shorter lock
    * timeout of the session takes precedence. MySQL and MariaDB round it up to whole seconds, and also apply
    * it to the row locks of your statements.
    */
