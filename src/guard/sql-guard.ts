@@ -186,8 +186,9 @@ export function oneStatement<Method extends string>(
     const args = statement.map((arg) => copyOf(arg));
     await refuseNesting(call);
     const leases = [checkLease(lease, forSeveralKeys)] as const;
-    if (sqlOf(args[0]) === "") throw new InvalidOptionError(`${call}(sql)`, "a statement", args[0]);
-    const plan = { ...settings, call, lease, leases };
+    const onlyStatement = sqlOf(args[0]);
+    if (onlyStatement === "") throw new InvalidOptionError(`${call}(sql)`, "a statement", args[0]);
+    const plan = { ...settings, call, lease, leases, onlyStatement };
     return runTransaction(database, plan, (tx) => Reflect.apply(tx[method], tx, args));
   };
 }

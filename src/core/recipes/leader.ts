@@ -1,5 +1,5 @@
 /** Leader election: one of many processes runs a function, and another takes over when it stops or fails. */
-import { AbortedError, describeError, formatValue, isCleanStop } from "../errors/errors.js";
+import { AbortedError, describeError, formatValue, isCleanStop, RolledBackError } from "../errors/errors.js";
 import { optionNames, rejectUnknownOptions } from "../errors/validate.js";
 import type { HeldLease } from "../locker/hold/held-lease.js";
 import { CallbackScope } from "../locker/hold/callback-scope.js";
@@ -12,6 +12,7 @@ import { resolveAcquire, type AcquireOptions, type ResolvedAcquire } from "../op
 import { LIMITS } from "../options/limits.js";
 import { retryDelayMs, type RetryBounds } from "../protocol/backoff.js";
 import { elapsedMs } from "../protocol/time.js";
+import { LEADER_SIGNAL } from "../runtime/leader-signal.js";
 import type { RecipeContext } from "./recipe.js";
 
 /** Options for `locker.runAsLeader`. */
@@ -100,6 +101,7 @@ async function serve(
   { signal, work }: { readonly signal: AbortSignal | undefined; readonly work: LeaderFunction },
 ): Promise<TermOutcome> {
   const scope = new CallbackScope(lease, { key: lease.key });
+  Object.defineProperty(lease, LEADER_SIGNAL, { value: scope.signal });
   const stopping = either(draining, signal);
   const askToStop = (): void => scope.abort(stopReasonOf(signal));
   // Closing without a drain loses the lease in the same tick. Deferring the abort lets that loss be the
@@ -117,7 +119,13 @@ async function serve(
     return release();
   };
 
-  const [outcome] = await Promise.allSettled([scope.run((own) => untilStopped(work, own))]);
+  const warnOfRollback = (error: RolledBackError): void => {
+    const message =
+      `the leader function of ${formatValue(lease.key)} was stopped, and its last guarded call was rolled back. ` +
+      "To record work that has already happened, pass { key, token } to the guard instead of the lease";
+    reporter.warn({ code: "CALLBACK_FAILED", message, key: lease.key, error });
+  };
+  const [outcome] = await Promise.allSettled([scope.run((own) => untilStopped(work, own, warnOfRollback))]);
   stopListening();
   const loss = lossOf(lease);
   const hasStopped = outcome.status === "fulfilled";
@@ -148,14 +156,19 @@ async function serve(
 
 /**
  * A function that is asked to stop may do so by throwing the abort error, or one that it has caused, such as
- * a guard's rollback.
+ * a guard's rollback. That write may have been the only record of a message that was sent, so it is reported.
  */
-async function untilStopped(work: LeaderFunction, lease: Lease): Promise<void> {
+async function untilStopped(
+  work: LeaderFunction,
+  lease: Lease,
+  onRollback: (error: RolledBackError) => void,
+): Promise<void> {
   const { signal } = lease;
   try {
     await work(lease);
   } catch (error) {
     if (!signal.aborted || !hasObeyed(error, signal.reason)) throw error;
+    if (error instanceof RolledBackError) onRollback(error);
   }
 }
 
