@@ -29,9 +29,14 @@ export async function resultOf(
 }
 
 export function unconfirmedError(guard: string): Error {
+  const got = "one whose result doesn't confirm the token";
+  if (guard === "postgresGuard" || guard === "mysqlGuard") {
+    const rule = "a pool that sends each statement unchanged, not a stub or a wrapper that replaces BEGIN";
+    return new InvalidOptionError(`${guard}(pool)`, rule, got);
+  }
   const rule =
     "a function that runs its statement, returns the rows and throws any error, such as Knex's (text) => trx.raw(text)";
-  return new InvalidOptionError(`${guard}({ query })`, rule, "one whose result doesn't confirm the token");
+  return new InvalidOptionError(`${guard}({ query })`, rule, got);
 }
 
 /**

@@ -120,10 +120,12 @@ export interface SqlDatabase<Tx> extends TransactionPool<Tx> {
 /** @internal */
 export function sqlGuard<Tx>(database: SqlDatabase<Tx>, settings: SqlSettings): SqlGuard<Tx> {
   return {
-    async transaction(lease, callback) {
+    async transaction(lease, callback, ...more: unknown[]) {
       const call = `${settings.call}.transaction`;
       await refuseNesting(call);
       const leases = checkLeases(lease);
+      if (more[0] !== undefined) throw transactionOptionsError(call);
+      refuseBuilder(`${call}(callback)`, "a function that runs its statements on tx", callback);
       if (typeof callback !== "function") throw notAFunctionError(`${call}(callback)`, callback);
       return runTransaction(database, { ...settings, call, lease, leases }, callback);
     },
@@ -186,11 +188,25 @@ export function oneStatement<Method extends string>(
     const args = statement.map((arg) => copyOf(arg));
     await refuseNesting(call);
     const leases = [checkLease(lease, forSeveralKeys)] as const;
+    refuseBuilder(`${call}(sql)`, "SQL text, followed by its values", args[0]);
     const onlyStatement = sqlOf(args[0]);
     if (onlyStatement === "") throw new InvalidOptionError(`${call}(sql)`, "a statement", args[0]);
     const plan = { ...settings, call, lease, leases, onlyStatement };
     return runTransaction(database, plan, (tx) => Reflect.apply(tx[method], tx, args));
   };
+}
+
+/** Ignoring `{ isolationLevel: "serializable" }` would silently run the transaction at a weaker level. */
+function transactionOptionsError(call: string): Error {
+  const message =
+    `${call} takes no options, and runs at the session's default isolation level. ` +
+    "For another level, change that default, or check the token in a transaction of your own";
+  return new InvalidOptionError(`${call}(options)`, "omitted", "options", message);
+}
+
+/** The usual advice for a promise is to await it, which would run a query builder without the guard. */
+function refuseBuilder(option: string, rule: string, value: unknown): void {
+  if ("then" in Object(value)) throw new InvalidOptionError(option, rule, "a query builder or a promise");
 }
 
 const TABLE = "quorum_lock_marks";

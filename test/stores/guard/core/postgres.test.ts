@@ -1,10 +1,16 @@
+import { execFileSync } from "node:child_process";
 import pg from "pg";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { postgresGuard } from "../../../../src/guard/postgres.js";
 import { describeWithServer } from "../../../tools/servers/needs.js";
 import type { RunningServer } from "../../../tools/servers/running-server.js";
 import { startPostgres } from "../../../tools/servers/start-sql.js";
 import { postgresDriver, testGuardedTransaction } from "../transaction.cases.js";
+
+/** A program that exits once no guarded transaction is open. */
+const AWAIT_END_OF_TRANSACTION = `
+  const client = new (require("pg").Client)(process.argv[1]);
+  client.connect().then(() => client.query("BEGIN; LOCK quorum_lock_marks")).then(() => client.end());`;
 
 await describeWithServer("postgres", "postgresGuard", () => {
   let server: RunningServer;
@@ -12,6 +18,35 @@ await describeWithServer("postgres", "postgresGuard", () => {
   afterAll(() => server?.stop());
 
   testGuardedTransaction(postgresDriver(pg), () => server.url);
+
+  /** A pool that passes each statement through `rewrite`. */
+  function patchedPool(rewrite: (sql: string) => string): pg.Pool {
+    const pool = new pg.Pool({ connectionString: server.url });
+    onTestFinished(() => pool.end());
+    return pool.on("connect", (client) => {
+      const query = client.query.bind(client);
+      Object.assign(client, { query: (sql: string) => query(rewrite(sql)) });
+    });
+  }
+
+  test("a holder that freezes just before its commit learns that it was rolled back", async () => {
+    const pool = patchedPool((sql) => {
+      if (sql === "COMMIT") execFileSync(process.execPath, ["--eval", AWAIT_END_OF_TRANSACTION, server.url]);
+      return sql;
+    });
+    const outcome = postgresGuard(pool, { idleTimeoutMs: 500 }).query(
+      { key: "frozen", token: 1 },
+      "SELECT 1",
+    );
+    await expect(outcome).rejects.toMatchObject({ code: "ROLLED_BACK", cause: { code: "25P03" } });
+  });
+
+  test("blames the pool if a test's wrapper has replaced the statement that begins with BEGIN", async () => {
+    const pool = patchedPool((sql) => (sql.startsWith("BEGIN") ? "BEGIN" : sql));
+    await expect(postgresGuard(pool).query({ key: "stub", token: 1 }, "SELECT 1")).rejects.toMatchObject({
+      option: "postgresGuard(pool)",
+    });
+  });
 
   test("survives a session that ends in the tick of its checkout", async () => {
     const pool = new pg.Pool({ connectionString: server.url });
