@@ -19,6 +19,10 @@ await describeWithServer("postgres", "postgresGuard", () => {
 
   testGuardedTransaction(postgresDriver(pg), () => server.url);
 
+  function freezeUntilRolledBack(): void {
+    execFileSync(process.execPath, ["--eval", AWAIT_END_OF_TRANSACTION, server.url]);
+  }
+
   /** A pool that passes each statement through `rewrite`. */
   function patchedPool(rewrite: (sql: string) => string): pg.Pool {
     const pool = new pg.Pool({ connectionString: server.url });
@@ -31,7 +35,7 @@ await describeWithServer("postgres", "postgresGuard", () => {
 
   test("a holder that freezes just before its commit learns that it was rolled back", async () => {
     const pool = patchedPool((sql) => {
-      if (sql === "COMMIT") execFileSync(process.execPath, ["--eval", AWAIT_END_OF_TRANSACTION, server.url]);
+      if (sql === "COMMIT") freezeUntilRolledBack();
       return sql;
     });
     const outcome = postgresGuard(pool, { idleTimeoutMs: 500 }).query(
@@ -39,6 +43,17 @@ await describeWithServer("postgres", "postgresGuard", () => {
       "SELECT 1",
     );
     await expect(outcome).rejects.toMatchObject({ code: "ROLLED_BACK", cause: { code: "25P03" } });
+  });
+
+  test("a holder that freezes after its query sends no commit, whose outcome could be unknown", async () => {
+    const sent: string[] = [];
+    const pool = patchedPool((sql) => (sent.push(sql), sql));
+    // pg calls a parser while it reads the reply.
+    const types = { getTypeParser: () => freezeUntilRolledBack };
+    const db = postgresGuard(pool, { idleTimeoutMs: 500 });
+    const outcome = db.query({ key: "frozen", token: 1 }, { text: "SELECT 1", types } as { text: string });
+    await expect(outcome).rejects.toMatchObject({ code: "ROLLED_BACK" });
+    expect(sent).not.toContain("COMMIT");
   });
 
   test("blames the pool if a test's wrapper has replaced the statement that begins with BEGIN", async () => {
