@@ -15,6 +15,11 @@ export function warning(topic: Finding["topic"], text: string, remedy: string): 
   return { level: "warning", topic, text, remedy };
 }
 
+/** Only a warning, because some providers hide a setting from every user. */
+export function unread(topic: Finding["topic"], text: string, remedy: string): Finding {
+  return { ...warning(topic, text, remedy), isUnread: true };
+}
+
 export function problem(topic: Finding["topic"], text: string, remedy: string): Finding {
   return { level: "problem", topic, text, remedy };
 }

@@ -3,7 +3,7 @@ import { connect } from "node:net";
 import { text } from "node:stream/consumers";
 import type { HealthCheck, Finding } from "../../core/store/backend.js";
 import type { ClockReading } from "../../core/protocol/time.js";
-import { good, problem } from "../shared/findings.js";
+import { good, problem, unread } from "../shared/findings.js";
 
 /** Two round trips to a distant server, and yet half of what the whole health check may take. */
 const ASK_TIMEOUT_MS = 1_000;
@@ -22,11 +22,13 @@ export async function checkHealth(
   return {
     server: version === undefined ? "ZooKeeper" : `ZooKeeper ${version}`,
     wallMs: wall?.atLeastMs,
-    findings: mode === undefined ? [] : [roleOf(mode)],
+    findings: [roleOf(mode)],
   };
 }
 
-function roleOf(mode: string): Finding {
+function roleOf(mode: string | undefined): Finding {
+  if (mode === undefined)
+    return unread("role", "its mode could not be read", "allow srvr in 4lw.commands.whitelist");
   if (mode !== "read-only") return good("role", mode);
   return problem(
     "role",

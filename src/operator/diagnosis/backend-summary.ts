@@ -59,8 +59,10 @@ function hasProblem(findings: readonly CheckFinding[]): boolean {
 }
 
 export function backendStatus({ state, findings }: BackendReport): Status {
-  if (state === "voting" && hasProblem(findings)) return { text: "unhealthy", tone: "bad" };
-  return STATUSES[state];
+  if (state !== "voting") return STATUSES[state];
+  if (hasProblem(findings.filter(({ isUnread }) => !isUnread))) return { text: "unhealthy", tone: "bad" };
+  if (!findings.some(({ isUnread }) => isUnread)) return STATUSES.voting;
+  return { text: "not fully checked", tone: hasProblem(findings) ? "bad" : "doubtful" };
 }
 
 /** Whether there is a quorum, and whether `check` finds other problems although there is one. */

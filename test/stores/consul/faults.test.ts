@@ -56,7 +56,10 @@ await describeWithServer("consul", "what Consul refuses", () => {
     expect(await narrow.list({ prefix: "", cursor: undefined, pageSize: 9 })).toMatchObject({ keys: ["k"] });
     const status = await narrow.status();
     expect(status.identity.serverId, "known by its metadata record only").toBe(status.identity.incarnation);
-    expect((await narrow.checkHealth()).server).toBe("Consul");
+    expect(await narrow.checkHealth()).toMatchObject({
+      server: "Consul",
+      findings: [{}, { isUnread: true }],
+    });
 
     const withName = await tokenFor(
       server,

@@ -107,7 +107,9 @@ await describeWithServer("redis-7", "an unusual server", () => {
   test("is still checked if it answers everything with nil", async ({ server, inService }) => {
     const opened = await inService(await server());
     for (const method of ["eval", "call"] as const) vi.spyOn(Redis.prototype, method).mockResolvedValue(null);
-    expect((await opened.checkHealth()).server).toBe("Redis or Valkey, INFO forbidden");
+    const { server: product, findings } = await opened.checkHealth();
+    expect(product).toBe("Redis or Valkey, INFO forbidden");
+    expect(findings[0]).toMatchObject({ isUnread: true });
   });
 
   test("is read again if it was still loading its data when it connected", async ({

@@ -6,6 +6,7 @@ import { checkHealth as checkConsul } from "../../../src/backends/consul/health-
 import { checkHealth as checkMongodb } from "../../../src/backends/mongodb/health-check.js";
 import { health as mysqlHealth } from "../../../src/backends/mysql/health-check.js";
 import { sideEffects, type Neighbors, type TableState } from "../../../src/backends/postgres/side-effects.js";
+import { BackendError } from "../../../src/core/errors/errors.js";
 import type { HealthCheck } from "../../../src/core/store/backend.js";
 
 function complaintsIn({ findings }: Pick<HealthCheck, "findings">): string {
@@ -71,6 +72,14 @@ test.for<[fields: object, complaint: RegExp]>([
   const health = await checkMongodb(async () => ({ isWritablePrimary: true, ...fields }));
   expect(complaintsIn(health)).toMatch(complaint);
   expect([health.server, health.wallMs]).toEqual(["MongoDB", undefined]);
+});
+
+test.for(["serverStatus", "replSetGetConfig"])("MongoDB counts as unread if it denies %s", async (name) => {
+  const { findings } = await checkMongodb(async (command) => {
+    if (name in command) throw new BackendError("BACKEND_NO_PERMISSION", { backend: "a", detail: "denied" });
+    return { isWritablePrimary: true, setName: "rs0" };
+  });
+  expect(findings.at(-1)).toMatchObject({ level: "warning", isUnread: true });
 });
 
 test.for<[leader: string, settings: object, complaint: RegExp]>([

@@ -39,6 +39,7 @@ test.for<[info: string, more: Partial<redis.Observed>, line: RegExp]>([
 test.for<[reply: object, line: RegExp, quotaBytes?: number]>([
   [{ version: "3.3.27" }, /problem: etcd 3.3.27 is too old -> upgrade to etcd 3.4/],
   [{ leader: "0" }, /problem: its cluster has no leader/],
+  [{}, /warning: its quota is unknown/],
   [{ leader: "2" }, /good: its cluster has a leader/],
   [{ dbSize: String(2 ** 31) }, /warning: its database has grown to 2048 MiB/],
   [{ dbSize: String(2 ** 31) }, /good: leader.*$/, 2 ** 33],
@@ -82,10 +83,13 @@ test("a read-only ZooKeeper is a problem", async () => {
   expect(linesOf(await zookeeper.checkHealth(peer, undefined))).toMatch(/^problem: read-only/);
 });
 
-test("a ZooKeeper whose connection has just closed gets no findings", async () => {
+test("a ZooKeeper whose connection has just closed counts as unread", async () => {
   const { peer } = new Calls(
     { client: { connectionManager: { socket: new Socket() } } } as never,
     {} as never,
   );
-  expect(await zookeeper.checkHealth(peer, undefined)).toEqual({ server: "ZooKeeper", findings: [] });
+  expect(await zookeeper.checkHealth(peer, undefined)).toMatchObject({
+    server: "ZooKeeper",
+    findings: [{ isUnread: true }],
+  });
 });
