@@ -10,6 +10,7 @@ import {
 import { currentTls } from "./current-tls.js";
 import { NOT_SHOWN } from "./entry.js";
 import { kindOf } from "./kinds.js";
+import { withCurrentPassword } from "./password-file.js";
 import type { BackendSettings, Kind, OpenedBackend } from "./kind.js";
 import { realTime } from "../core/runtime/real-time.js";
 
@@ -41,7 +42,8 @@ async function open(settings: BackendSettings, index: number): Promise<OpenedBac
   const kind = kindOf(settings.scheme) as Kind;
   try {
     const tls = settings.tls && currentTls(settings.tls, settings.tlsFiles);
-    const opened = await kind.open({ ...settings, tls }, index);
+    const fields = withCurrentPassword(settings.fields, settings.passwordFile);
+    const opened = await kind.open({ ...settings, fields, tls }, index);
     // Printing a backend must not show the password in its client.
     Object.defineProperty(opened.backend, "client", { enumerable: false });
     return opened;

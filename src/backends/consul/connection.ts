@@ -11,7 +11,7 @@ export interface ConnectionSettings {
   readonly name: string;
   readonly url: URL;
   readonly prefix: string;
-  readonly token: string | undefined;
+  readonly token: () => string | undefined;
   readonly tls: ConnectionOptions;
 }
 
@@ -39,19 +39,22 @@ export function dialOptions(settings: ConnectionSettings): DialOptions<Send> {
  * The first reply is a consistent read, which needs the leader like any request. Its status doesn't matter.
  */
 async function dial(settings: ConnectionSettings, link: Link): Promise<Send> {
-  const { url, prefix, token, tls } = settings;
+  const { url, prefix, tls } = settings;
   const base = url.href.replace(/(?<!\/)\/+$/, "");
-  const headers = token === undefined ? {} : { "X-Consul-Token": token };
+  let token = settings.token();
   const isSecure = url.protocol === "https:";
   const agent = isSecure ? agentOn(link, SecureAgent, tls) : agentOn(link, Agent, {});
 
   const send: Send = async (path, body) => {
+    const headers = token === undefined ? {} : { "X-Consul-Token": token };
     const options = { agent, method: body === undefined ? "GET" : "PUT", headers };
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       (isSecure ? secureRequest : request)(base + path, options, resolve)
         .on("error", reject)
         .end(body);
     });
+    // Consul checks the token of every request, so a rotation doesn't wait for a new connection.
+    if (response.statusCode === 401 || response.statusCode === 403) token = settings.token();
     return {
       status: response.statusCode ?? 0,
       date: response.headers.date ?? null,

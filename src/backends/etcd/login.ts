@@ -59,9 +59,11 @@ export class Login {
   }
 
   #logIn(client: EtcdLike): Promise<void> {
+    if (this.#latest !== undefined) return this.#latest;
+
     // The password is read for each login, because the application may rotate it.
     const { username: name, password } = optionsOf(this.#theirs).auth ?? {};
-    return (this.#latest ??= client.auth.authenticate({ name, password }).then(
+    return (this.#latest = client.auth.authenticate({ name, password }).then(
       ({ token }) => void (this.#token = token),
       (error: unknown) => {
         this.#latest = undefined;

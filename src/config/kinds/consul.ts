@@ -1,5 +1,6 @@
 /** Consul, through its HTTP interface. */
 import { given, hostText, TLS_FIELDS, type Kind } from "../kind.js";
+import { withGetter } from "../password-file.js";
 
 export const consulKind: Kind = {
   kind: "consul",
@@ -14,7 +15,7 @@ export const consulKind: Kind = {
   async open({ hosts: [server], fields, tls }) {
     const { consul } = await import("../../backends/consul.js");
     const address = `${tls === undefined ? "http" : "https"}://${hostText(server ?? { host: "localhost", port: 8500 })}`;
-    const options = { ...given(fields, "name", "prefix"), token: fields.password };
-    return { backend: consul(address, { ...options, tls }), close: async () => undefined };
+    const options = withGetter({ ...given(fields, "name", "prefix"), tls }, "token", () => fields.password);
+    return { backend: consul(address, options), close: async () => undefined };
   },
 };

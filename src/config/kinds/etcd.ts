@@ -2,6 +2,7 @@
 import type * as etcd3 from "etcd3";
 import { given, hostText, LOGIN_FIELDS, rejectPartialLogin, TLS_FIELDS, type Kind } from "../kind.js";
 import { loadPackage } from "../packages.js";
+import { withGetter } from "../password-file.js";
 import type { TlsSettings } from "../schema.js";
 
 export const etcdKind: Kind = {
@@ -28,13 +29,14 @@ export const etcdKind: Kind = {
   async open({ hosts, fields, tls, connectTimeoutMs }) {
     const { etcd } = await import("../../backends/etcd.js");
     const { Etcd3 } = await loadPackage<typeof etcd3>("etcd3", "Etcd3");
-    const { user: username, password } = fields;
+    const { user: username } = fields;
+    const auth = username && withGetter({ username, password: "" }, "password", () => fields.password);
     const servername =
       tls?.servername === undefined ? {} : { "grpc.ssl_target_name_override": tls.servername };
     const scheme = tls === undefined ? "http" : "https";
     const client = new Etcd3({
       hosts: hosts.map((each) => `${scheme}://${hostText(each)}`),
-      ...(username === undefined || password === undefined ? {} : { auth: { username, password } }),
+      ...(auth ? { auth } : {}),
       ...(tls?.ca === undefined && tls?.cert === undefined ? {} : { credentials: credentialsOf(tls) }),
       ...(connectTimeoutMs === undefined ? {} : { dialTimeout: connectTimeoutMs }),
       grpcOptions: servername,

@@ -2,6 +2,7 @@
 import type * as memjs from "memjs";
 import { given, LOGIN_FIELDS, rejectPartialLogin, type Kind } from "../kind.js";
 import { loadPackage } from "../packages.js";
+import { withGetter } from "../password-file.js";
 
 export const memcachedKind: Kind = {
   kind: "memcached",
@@ -23,7 +24,7 @@ export const memcachedKind: Kind = {
     const one = new Server(host, port, fields.user, fields.password, {
       conntimeout: connectTimeoutMs / 1_000,
     });
-    const client = new Client([one], { retries: 0 });
+    const client = new Client([withGetter(one, "password", () => fields.password)], { retries: 0 });
     const backend = memcached(client, given(fields, "name", "prefix"));
     return { backend, close: async () => client.close() };
   },

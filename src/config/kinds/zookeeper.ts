@@ -2,6 +2,8 @@
 import type * as driver from "node-zookeeper-client";
 import { given, hostText, LOGIN_FIELDS, rejectPartialLogin, type Kind } from "../kind.js";
 import { loadPackage } from "../packages.js";
+import { withGetter } from "../password-file.js";
+import type { BackendFields } from "../schema.js";
 
 const PACKAGE = "node-zookeeper-client";
 
@@ -28,12 +30,9 @@ export const zookeeperKind: Kind = {
     const { zookeeper } = await import("../../backends/zookeeper.js");
     const { createClient, ACL, Id, Permission } = await loadPackage<typeof driver>(PACKAGE, "Id");
     // This client is only a template. The adapter opens its own connections.
-    const { user, password, chroot = "" } = fields;
+    const { user, chroot = "" } = fields;
     const client = createClient(hosts.map(hostText).join(",") + chroot, { sessionTimeout: connectTimeoutMs });
-    if (user !== undefined && password !== undefined) {
-      client.addAuthInfo("digest", Buffer.from(`${user}:${password}`));
-    }
-    const backend = zookeeper(client, {
+    const backend = zookeeper(user === undefined ? client : withLogin(client, fields), {
       ...given(fields, "name", "prefix"),
       // With credentials, only this user gets access to the znodes.
       ...(user === undefined ? {} : { acl: [new ACL(Permission.ALL, new Id("auth", ""))] }),
@@ -41,3 +40,12 @@ export const zookeeperKind: Kind = {
     return { backend, close: async () => client.close() };
   },
 };
+
+/** A view of `client` with the current password. `addAuthInfo` could only add to the earlier ones. */
+function withLogin<Client extends object>(client: Client, fields: BackendFields): Client {
+  const manager = Object.create(Reflect.get(client, "connectionManager") as object) as object;
+  withGetter(manager, "credentials", () => [
+    { scheme: "digest", auth: Buffer.from(`${fields.user}:${fields.password}`) },
+  ]);
+  return Object.create(client, { connectionManager: { value: manager } }) as Client;
+}

@@ -8,6 +8,7 @@ import { BackendError } from "../../../src/core/errors/errors.js";
 import { acquire, eventualFault, eventually, expectFault, IN_TIME_MS, timed } from "../../tools/kit.js";
 import { startTcpProxy } from "../../tools/servers/tcp-proxy.js";
 import { expectWakeUp, freshKey, PLACE, ready, type Kit } from "./kit.js";
+import { withPasswordFile } from "./password-file.js";
 import { PASSWORDS, type Store } from "./store.js";
 
 export function itReportsWrongSettings(test: TestAPI<Kit>, store: Store): void {
@@ -57,7 +58,8 @@ export function itReportsWrongSettings(test: TestAPI<Kit>, store: Store): void {
       const login = await store.login?.(running, after);
       if (login === undefined) throw new Error("no login");
       const [first = "", second = ""] = PASSWORDS;
-      const sessions = login.backends.map(open);
+      const file = await withPasswordFile(login.url, after);
+      const sessions = [...login.backends, file.backend].map(open);
       for (const each of sessions) await eventually("the login", () => each.status());
       for (const each of sessions) {
         const fault = await eventualFault(async () => {
@@ -68,8 +70,8 @@ export function itReportsWrongSettings(test: TestAPI<Kit>, store: Store): void {
         expect(fault.effect).toBe("none");
         expect(inspect(fault, { depth: 20, showHidden: true })).not.toContain(first);
       }
-      if (login.use === undefined) return;
       login.use(second);
+      await file.write(second);
       for (const each of sessions) {
         await eventually("the new login", () => each.status());
         await ready(each);

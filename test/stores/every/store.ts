@@ -113,10 +113,12 @@ export interface Store {
 /** A user of the server with the first of the {@link PASSWORDS}, and clients that log in as this user. */
 interface Login {
   readonly backends: readonly Backend[];
+  /** With the user, but without a password. */
+  readonly url: string;
   /** Makes the server accept only this password, and closes the user's connections. */
   readonly accept: (password: string) => Promise<unknown>;
-  /** Gives another password to the clients. Missing where a client keeps its first one. */
-  readonly use?: (password: string) => void;
+  /** Gives another password to the clients. */
+  readonly use: (password: string) => void;
 }
 
 /** These have the format that Consul requires for a token. */

@@ -95,6 +95,7 @@ const newest: Store = {
     const owner = clientOf({ auth: root });
     return {
       backends: [etcd(clientOf({ auth: locks }))],
+      url: `etcd://locks@127.0.0.1:${port}`,
       accept: (accepted) => owner.auth.userChangePassword({ name: "locks", password: accepted }),
       use: (next) => Object.assign(locks, { password: next }),
     };

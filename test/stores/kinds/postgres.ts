@@ -46,6 +46,7 @@ async function login({ port, dir }: Running, after: After): ReturnType<NonNullab
   await single.connect();
   return {
     backends,
+    url: `postgres://locks@127.0.0.1:${port}/postgres`,
     async accept(accepted) {
       await admin.query(`ALTER ROLE locks PASSWORD '${accepted}'`);
       await admin.query("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'locks'");

@@ -74,6 +74,7 @@ function storeWith(client: ClientName, more: Omit<Store, "connect">): Store {
       after(close);
       return {
         backends: [redis(theirs, { durable: true })],
+        url: `redis://locks@127.0.0.1:${port}?durable=true`,
         async accept(accepted) {
           await admin("ACL", "SETUSER", "locks", "resetpass", `>${accepted}`);
           await admin("CLIENT", "KILL", "USER", "locks");
