@@ -13,7 +13,7 @@ const REPLIES: readonly (readonly [says: RegExp, code: BackendErrorCode, what: s
   // The call has been repeated after a successful login, so the password is right. See `login.ts`.
   [/^invalid auth token$/, "BACKEND_BUSY", "it has refused a token that it had just issued"],
   [
-    /authentication failed|user name is empty|invalid auth token|auth: |authentication is not enabled|16 UNAUTHENTICATED/,
+    /authentication failed|user name is empty|invalid auth token|auth: |16 UNAUTHENTICATED/,
     "BACKEND_AUTH",
     "wrong username or password",
   ],

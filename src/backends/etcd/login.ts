@@ -9,12 +9,14 @@ import { isTokenOld } from "./faults.js";
 
 /** etcd3 only recognizes this text after "etcdserver: ". */
 const INVALID_TOKEN = "invalid auth token";
+/** The second reply is for a client whose certificate names a user without permissions. */
+const ANONYMOUS_REFUSED = /user name is empty|permission denied/;
 
 export class Login {
   readonly #theirs: EtcdLike;
   /**
-   * It stays while it is being renewed. etcd would permanently refuse a call without a token, but one with an
-   * old token is repeated.
+   * Undefined while authentication is off. It stays while it is being renewed, because a call with an old
+   * token is repeated.
    */
   #token: string | undefined;
   /** The latest login, unless it has failed or its token was refused. */
@@ -47,10 +49,12 @@ export class Login {
 
     const used = this.#logIn(client);
     await used;
+    const isAnonymous = this.#token === undefined;
     try {
       return await ask();
     } catch (error) {
-      if (!isTokenOld(error) && !isTokenInvalid(error)) throw error;
+      const needsLogin = isAnonymous && ANONYMOUS_REFUSED.test(messageOf(error));
+      if (!needsLogin && !isTokenOld(error) && !isTokenInvalid(error)) throw error;
       // Another call may have renewed the token in the meantime.
       if (this.#latest === used) this.#latest = undefined;
       await this.#logIn(client);
@@ -66,6 +70,8 @@ export class Login {
     return (this.#latest = client.auth.authenticate({ name, password }).then(
       ({ token }) => void (this.#token = token),
       (error: unknown) => {
+        // Clients get their passwords before `etcdctl auth enable`, and need no token until then.
+        if (messageOf(error).includes("authentication is not enabled")) return void (this.#token = undefined);
         this.#latest = undefined;
         throw error;
       },

@@ -1,4 +1,4 @@
-/** An etcd with users and JSON Web Tokens, which it refuses as soon as any user or role has changed. */
+/** An etcd whose authentication changes. It refuses a JSON Web Token as soon as any user or role has changed. */
 import { generateKeyPairSync } from "node:crypto";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -8,11 +8,41 @@ import { etcd } from "../../../src/backends/etcd.js";
 import { ALICE, grant, putInService } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import type { EtcdName } from "../../tools/servers/start-etcd.js";
+import { expectWakeUp } from "../every/kit.js";
 import { looking, test, TTL_MS } from "./kit.js";
 
 const MORE = { ttlMs: TTL_MS };
 
 export async function describeTokens(name: EtcdName): Promise<void> {
+  await describeWithServer(name, "a password", () => {
+    test("works before authentication is enabled, while it is, and after it is disabled", async ({
+      server,
+      client,
+      session,
+      after,
+    }) => {
+      const running = await server(name, { args: ["--bcrypt-cost", "4"] });
+      const nobody = looking(running);
+      after(() => nobody.close());
+      await nobody.auth.userAdd({ name: "root", password: "root" });
+      await nobody.auth.userGrantRole({ user: "root", role: "root" });
+      const auth = { username: "root", password: "root" };
+      const opened = session(etcd(client(running, { auth })));
+      await putInService(opened);
+      await grant(opened, "held", MORE);
+
+      const changes = [() => nobody.auth.authEnable(), () => client(running, { auth }).auth.authDisable()];
+      for (const [i, change] of changes.entries()) {
+        await change();
+        const asked = Array.from({ length: 20 }, (_, n) => grant(opened, `k-${i}-${n}`, MORE));
+        const extended = opened.extend({ key: "held", owner: ALICE, token: 1n, mayHeal: false, ...MORE });
+        expect((await extended).kind).toBe("extended");
+        await Promise.all(asked);
+        await expectWakeUp(opened);
+      }
+    });
+  });
+
   await describeWithServer(name, "JSON Web Tokens", () => {
     test("requests log in again after a user was added", async ({ server, client, session, after }) => {
       const folder = await mkdtemp(join(tmpdir(), "quorum-lock-jwt-"));
