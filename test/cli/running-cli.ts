@@ -42,7 +42,7 @@ export interface RunningCli {
 }
 
 interface LogLine {
-  readonly event: string;
+  readonly lockEvent: string;
   readonly time: number;
   readonly [field: string]: unknown;
 }
@@ -266,7 +266,7 @@ export function validityEndMs(cli: RunningCli): number {
   const wallAheadMs = Date.now() - monotonicMs();
   const ends = cli
     .log()
-    .filter(({ event }) => event === "extended")
+    .filter(({ lockEvent }) => lockEvent === "extended")
     .map(({ time, remainingMs }) => time + Number(remainingMs));
   if (ends.length === 0) throw new Error(`no extension yet:\n${cli.stderr()}`);
   return Math.max(...ends) - wallAheadMs;
@@ -275,7 +275,7 @@ export function validityEndMs(cli: RunningCli): number {
 /** After an extension, {@link validityEndMs} knows the end of the validity. */
 function untilExtended(cli: RunningCli): Promise<void> {
   return waitUntil({ what: "an extension", timeoutMs: 60_000, detail: cli.stderr }, async () =>
-    cli.log().some(({ event }) => event === "extended"),
+    cli.log().some(({ lockEvent }) => lockEvent === "extended"),
   );
 }
 

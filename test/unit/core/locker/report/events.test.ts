@@ -156,7 +156,7 @@ describe("the logger", () => {
       ownerHash: expect.any(String) as string,
       token: expect.any(Number) as number,
     };
-    expect(logged.filter(({ fields }) => fields["event"] !== "atRisk")).toEqual([
+    expect(logged.filter(({ fields }) => fields["lockEvent"] !== "atRisk")).toEqual([
       {
         level: "debug",
         text: "lock acquired",
@@ -165,14 +165,14 @@ describe("the logger", () => {
       {
         level: "debug",
         text: "lock released",
-        fields: { ...about, event: "released", key: "good", outcome: "released", heldMs: 250 },
+        fields: { ...about, lockEvent: "released", key: "good", outcome: "released", heldMs: 250 },
       },
       {
         level: "debug",
         text: "lock acquired",
         fields: {
           ...about,
-          event: "acquired",
+          lockEvent: "acquired",
           key: "bad",
           validityMs: 989.05,
           waitedMs: 0,
@@ -212,7 +212,7 @@ describe("the logger", () => {
       const logged = (): readonly unknown[] =>
         lines
           .filter(({ level, fields }) => level !== "debug" && fields["backend"] === "b1")
-          .map(({ fields }) => fields["event"]);
+          .map(({ fields }) => fields["lockEvent"]);
       lines.length = 0;
 
       for (let flaps = 1; flaps <= 10; flaps++) {
@@ -292,7 +292,7 @@ describe("the logger", () => {
     await stage.time.advance(30_000);
     expect(
       lines
-        .map(({ fields }) => fields["event"])
+        .map(({ fields }) => fields["lockEvent"])
         .filter((name) => name !== "atRisk" && name !== "backendStamped")
         .toSorted(),
     ).toEqual(

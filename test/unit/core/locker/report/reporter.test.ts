@@ -28,7 +28,7 @@ test("a logger gets the code and the subject instead", () => {
   const { reporter, printed } = reporterWith({ debug: log, info: log, warn: log, error: log });
   reporter.warn(WARNING);
   expect([lines, printed]).toEqual([
-    [[{ event: "warning", code: "LONG_WAIT", key: "a" }, "two holders"]],
+    [[{ lockEvent: "warning", code: "LONG_WAIT", key: "a" }, "two holders"]],
     [],
   ]);
 });

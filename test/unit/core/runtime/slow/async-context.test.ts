@@ -43,7 +43,7 @@ function setUp() {
   const seen: { what: string; key: string; context: string | undefined }[] = [];
   const note = (what: string, key: string): void =>
     void seen.push({ what, key, context: request.getStore() });
-  const log = ({ event = "", key, job }: Record<string, string | undefined>): void =>
+  const log = ({ lockEvent: event = "", key, job }: Record<string, string | undefined>): void =>
     note(event, key ?? job ?? "");
   const logger = { debug: log, info: log, warn: log, error: log } as Logger;
 
