@@ -1,6 +1,7 @@
 /** The memory guard with eight paused holders. */
 import { expect, test } from "vitest";
 import { memoryGuard } from "../../../src/guard/memory.js";
+import { expectEveryKeyGuarded } from "./every-key.js";
 import { HOLDER_COUNT, planOf, runHolders, type Resource, type Write } from "./holders.js";
 
 /** The writes of a `Map`, guarded by `guard` in the same turn or not. */
@@ -38,15 +39,9 @@ test("the test with eight holders notices a guard that checks nothing", async ()
   expect(verdict.violations.join()).toContain("was taken after");
 });
 
-test("guards every key of a lease on several", () => {
+test("checks every key of a lease on five", async () => {
   const guard = memoryGuard();
-  const both = { tokens: new Map(Object.entries({ a: 5, b: 7 })) };
-  guard.check(both);
-  expect(() => guard.check({ key: "a", token: 4 })).toThrow(expect.objectContaining({ highest: 5 }));
-  expect(() => guard.check({ key: "b", token: 6 })).toThrow(expect.objectContaining({ highest: 7 }));
-
-  guard.check({ key: "b", token: 8 });
-  expect(() => guard.check(both)).toThrow(expect.objectContaining({ code: "STALE_TOKEN", key: "b" }));
+  await expectEveryKeyGuarded(async (lease) => guard.check(lease));
 });
 
 test("accepts a token in every form that a driver returns, and never rounds one", () => {

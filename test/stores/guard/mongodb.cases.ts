@@ -15,6 +15,7 @@ import {
 import { adminCommand, startReplicaSet } from "../../tools/servers/mongodb-replica-set.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import type { RunningServer } from "../../tools/servers/running-server.js";
+import { expectEveryKeyGuarded } from "./every-key.js";
 import { HOLDER_COUNT, planOf, runHolders, type Write } from "./holders.js";
 
 interface Account {
@@ -176,6 +177,23 @@ export async function describeMongodbGuard(
         await session.commitTransaction();
         expect(await stored()).toMatchObject({ balance: 1, fence: newer.token });
         await expect(find({ lockKey: "7", session })).rejects.toMatchObject(invalid(/in a transaction/));
+      });
+
+      test("checks every key of a lease on five", async () => {
+        const accounts = (await open()) as Collection<Account>;
+        await expectEveryKeyGuarded(async (lease) => {
+          const keys = [...lease.tokens.keys()];
+          for (const _id of keys)
+            await accounts.updateOne({ _id }, { $set: { balance: 0 } }, { upsert: true });
+          const session = startTransaction(accounts);
+          try {
+            for (const lockKey of keys)
+              await mongodbGuard(accounts).findOne(lease, { _id: lockKey }, { lockKey, session });
+            await session.commitTransaction();
+          } finally {
+            await session.endSession();
+          }
+        });
       });
 
       test("a transaction whose snapshot predates a newer holder can't update the document", async () => {

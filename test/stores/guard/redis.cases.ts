@@ -13,6 +13,7 @@ import { figure, test } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { startRedis, type RunningRedis } from "../../tools/servers/redis-server.js";
 import { startTcpProxy } from "../../tools/servers/tcp-proxy.js";
+import { expectEveryKeyGuarded } from "./every-key.js";
 import { testLostReply } from "./lost-reply.js";
 import { HOLDER_COUNT, ODD_KEYS, planOf, runHolders, type Resource, type Write } from "./holders.js";
 
@@ -139,6 +140,15 @@ export async function describeRedisGuards(name: ServerName, { writesPerHolder = 
           code: "MARK_CORRUPT",
           key: c,
         });
+      });
+
+      test("checks every key of a lease on five", async ({ after }) => {
+        const own = await connect(server.url);
+        after(() => own.disconnect());
+        const kv = redisGuard(own);
+        await expectEveryKeyGuarded((lease) => kv.eval(lease, "return 1"));
+        await expectEveryKeyGuarded((lease) => kv.get(lease, key));
+        await expectEveryKeyGuarded((lease) => kv.fenceReads(lease));
       });
 
       test("an older holder is rejected as soon as a newer one has read", async ({ after }) => {

@@ -4,6 +4,7 @@ import { MAX_KEY_BYTES } from "../../../src/core/options/keys.js";
 import type { CheckedLease, MultiLeaseLike } from "../../../src/guard/postgres.js";
 import { LIMITS } from "../../../src/core/options/limits.js";
 import { figure } from "../../tools/kit.js";
+import { expectEveryKeyGuarded } from "./every-key.js";
 import { HOLDER_COUNT, ODD_KEYS, planOf, runHolders, type Resource, type Write } from "./holders.js";
 
 export const DATA_TABLES = [
@@ -324,6 +325,11 @@ export function testSqlGuard<Client extends Connection>(db: SqlGuard<Client>) {
     await inTransaction(both(34, 7));
     await expect(inTransaction(both(33, 8))).rejects.toMatchObject({ code: "STALE_TOKEN", key: "to" });
     expect([await markOf("to"), await markOf("from")]).toEqual([34, 7]);
+  });
+
+  test("the check covers every key of a lease on five", async () => {
+    const client = await db.connect();
+    await expectEveryKeyGuarded((lease) => inTransaction(lease, client));
   });
 
   test("a client that dies in its transaction leaves neither mark nor write", async () => {

@@ -5,7 +5,9 @@ import { startedStage } from "../core/locker/stage.js";
 
 test("fencingHeaders refuses a lease on an array of keys, and advises one atomic write", async () => {
   const { stage, locker } = await startedStage();
-  const error = await stage.error(locker.withLock(["a", "b"], (lease) => fencingHeaders(lease as never)));
+  const error = await stage.error(
+    locker.withLock(["a", "b", "c"], (lease) => fencingHeaders(lease as never)),
+  );
   expect(error.code).toBe("INVALID_OPTION");
   expect(error.message).toMatch(/one lock key, and change it in one request/);
 });
