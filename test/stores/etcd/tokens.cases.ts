@@ -1,4 +1,4 @@
-/** An etcd whose authentication changes. It refuses a JSON Web Token as soon as any user or role has changed. */
+/** An etcd whose authentication changes. It refuses a JSON Web Token after any change of a user. */
 import { generateKeyPairSync } from "node:crypto";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
