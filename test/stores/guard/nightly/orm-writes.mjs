@@ -96,7 +96,7 @@ const guard = guards.checkPostgresToken ?? guards.checkMysqlToken;
 const schema = guards.postgresMarksSchema ?? guards.mysqlMarksSchema;
 
 const [db, query, transaction] = await OPENED[orm]();
-const writer = orm === "mysql" ? guards.mysqlGuard(db) : db;
+const writer = orm === "mysql" ? guards.mysqlGuard(db, { table: "test_mysql.quorum_lock_marks" }) : db;
 await query(schema());
 await query("CREATE TABLE accounts (id VARCHAR(9) PRIMARY KEY, balance INT)");
 await query("INSERT INTO accounts VALUES ('7', 0)");
