@@ -7,7 +7,8 @@
  *
  * So one vote at a time is timed. If the backend answers neither that request nor a later one within the time
  * limit, it is behind. It is then only asked for the votes that are timed, until it answers one in time or
- * has nothing left to answer. Releases and reads are not affected.
+ * has nothing left to answer. Releases and reads are not affected, and `shed-writes.ts` makes up for the last
+ * votes.
  */
 import type { System, Timer } from "../../protocol/time.js";
 
@@ -38,6 +39,10 @@ export class LagWatch {
   constructor(system: System, options: LagWatchOptions) {
     this.#system = system;
     this.#options = options;
+  }
+
+  get isBehind(): boolean {
+    return this.#isBehind;
   }
 
   /** True if the backend should not be asked for another vote now. */

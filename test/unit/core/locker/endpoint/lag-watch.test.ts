@@ -1,6 +1,6 @@
 /** A backend that falls behind while the others form a quorum. */
 import { expect, test } from "vitest";
-import type { Backend } from "../../../../../src/index.js";
+import type { Backend, Locker } from "../../../../../src/index.js";
 import type { Store } from "../../../../../src/core/store/store.js";
 import { createStage, startedClient, type Stage } from "../stage.js";
 
@@ -69,6 +69,24 @@ test("the same goes for a locker that only renews its leases", async () => {
   await stage.time.advance(120_000);
   expect([warnings(), events("lost")]).toEqual([["BACKEND_NOT_VOTING b1"], []]);
   expect(slow.longestWaitMs).toBeLessThan(TTL_MS);
+});
+
+test.for([
+  ["a lock that isn't renewed", (locker: Locker) => locker.acquire("key", { keepAlive: false }), 5_000],
+  ["a minimum hold", (locker: Locker) => locker.withLock("key", { minHoldMs: 3_600_000 }, () => 0), 600_000],
+] as const)("%s reaches a backend that catches up just afterwards", async ([, lock, laterMs]) => {
+  const { stage, locker, links, state } = await setUp();
+  links[0]?.hang();
+  for (let i = 0; i < 2; i++) {
+    await stage.wait(locker.withLock("other", () => undefined));
+    await stage.time.advance(i === 0 ? 2_500 : 100);
+  }
+  expect(state()).toBe("faulty");
+
+  void stage.time.sleep(400).then(() => links[0]?.resume());
+  await stage.wait<unknown>(lock(locker));
+  await stage.time.advance(laterMs);
+  expect(await stage.owners("key")).not.toContain(undefined);
 });
 
 test("it still gets the releases of the locks that it has granted", async () => {
