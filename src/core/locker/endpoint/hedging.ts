@@ -184,7 +184,7 @@ export function hasCostlyQueue({ backend }: Endpoint): boolean {
   return backend.capabilities.costlyWaitQueue === true;
 }
 
-function isQuarantinedOnRestart({ deployment, backend }: Endpoint): boolean {
+export function isQuarantinedOnRestart({ deployment, backend }: Endpoint): boolean {
   return deployment.restartGuard !== "off" && !backend.capabilities.durable;
 }
 

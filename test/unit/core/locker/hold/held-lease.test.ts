@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 import { noop } from "../../../../../src/backends/noop.js";
 import { createLocker, type Lease, type LeaseLostError, type Locker } from "../../../../../src/index.js";
 import type { HeldLease } from "../../../../../src/core/locker/hold/held-lease.js";
-import { createStage, startedClient, startedStage, wipe, type Stage } from "../stage.js";
+import { createStage, startedClient, startedStage, type Stage, wipe } from "../stage.js";
 import { tryWithDetails } from "../../../../tools/try-with-details.js";
 
 /** When the signal aborted, in true time. Undefined until it does. */
@@ -262,6 +262,24 @@ describe("a lease", () => {
       expect(events("warning")).toEqual([]);
     },
   );
+
+  test("is called lost if a durable backend lacks its lock, and a rival has the third", async () => {
+    const stage = createStage({ durable: [1] });
+    const { locker } = await startedClient(stage);
+    await stage.session(2).acquire({ key: "key", owner: "r".repeat(22), ttlMs: 10_000, proposal: 1n });
+    const lease = await stage.wait(locker.acquire("key", { ttlMs: 10_000 }));
+    await stage.session(1).forceRelease("key");
+    expect(await stage.wait(lease.release())).toBe("not-owner");
+  });
+
+  test("isn't called released if the next call would need a backend that has another owner's lock", async () => {
+    const { stage, locker, links } = await startedStage();
+    await stage.session(2).acquire({ key: "key", owner: "r".repeat(22), ttlMs: 10_000, proposal: 1n });
+    const lease = await stage.wait(locker.acquire("key", { ttlMs: 10_000 }));
+    await stage.time.advance(50);
+    links[1]?.kill();
+    expect(await stage.wait(lease.release())).toBe("unknown");
+  });
 
   test.each([-1, Number.NaN, "soon" as unknown as number])("rejects assertHeld(%s)", async (forMs) => {
     const { stage, locker } = await startedStage();
