@@ -131,8 +131,9 @@ class Acquisition {
    */
   #mayGiveWay(rounds: number): boolean {
     // A signal may end the call long before its wait is over.
-    const abortMs = this.#options.signal && this.#context.core.abortForecast.ageMs();
-    const limitMs = Math.min(this.#wait.limitMs, abortMs ?? Infinity);
+    const { abortForecast } = this.#context.core;
+    const abortsMs = this.#options.signal ? this.#keys.flatMap((key) => abortForecast.ageMs(key) ?? []) : [];
+    const limitMs = Math.min(this.#wait.limitMs, ...abortsMs);
     // The more keys a call would keep idle, the later it insists: after a third of its wait for two keys,
     // and after two thirds for five.
     const share = (this.#keys.length - 1) / (this.#keys.length + 1);

@@ -1,5 +1,6 @@
 /**
- * Predicts when a waiting call's signal will abort it, by the age at which other calls were aborted.
+ * Predicts when a waiting call's signal will abort it, by the age at which other calls for its key were
+ * aborted.
  *
  * If more calls arrive than a key can serve, the turn always goes to a call that is about to time out. That
  * does no harm with `waitMs`, which lets an attempt finish. But a signal cuts the attempt short, and on
@@ -13,20 +14,27 @@ const MEMORY_MS = 5_000;
 
 export class AbortForecast {
   readonly #system: System;
-  #highest: { readonly ageMs: number; readonly at: Instant } | undefined;
+  /** By key, with the oldest entry first. */
+  readonly #highest = new Map<string, { readonly ageMs: number; readonly at: Instant }>();
 
   constructor(system: System) {
     this.#system = system;
   }
 
-  onAbort(ageMs: number): void {
-    if (ageMs >= (this.ageMs() ?? 0)) this.#highest = { ageMs, at: this.#system.now() };
+  onAbort(key: string, ageMs: number): void {
+    if (ageMs < (this.ageMs(key) ?? 0)) return;
+    this.#highest.delete(key);
+    this.#highest.set(key, { ageMs, at: this.#system.now() });
+
+    for (const oldest of this.#highest.keys()) {
+      if (this.ageMs(oldest) !== undefined) break;
+      this.#highest.delete(oldest);
+    }
   }
 
-  /** Undefined unless calls have recently been aborted. */
-  ageMs(): number | undefined {
-    if (this.#highest === undefined) return undefined;
-    const { ageMs, at } = this.#highest;
-    return elapsedMs(at, this.#system.now()) < MEMORY_MS ? ageMs : undefined;
+  /** Undefined unless calls for the key have recently been aborted. */
+  ageMs(key: string): number | undefined {
+    const highest = this.#highest.get(key);
+    return highest && elapsedMs(highest.at, this.#system.now()) < MEMORY_MS ? highest.ageMs : undefined;
   }
 }

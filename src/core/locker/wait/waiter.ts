@@ -172,10 +172,9 @@ export class Waiter {
    * it has outlasted the forecast, or has stepped back already.
    */
   #untilTooLateMs(roundTrips: number): number {
-    const { core, wait } = this.#call;
-    const abortMs = this.#hasOwnSignal() ? core.abortForecast.ageMs() : undefined;
-    if (abortMs === undefined || this.#since !== wait.ofCall.startedAt || waitLeftMs(this.#call) === 0)
-      return Infinity;
+    const { core, key, wait } = this.#call;
+    const abortMs = this.#usesForecast() ? core.abortForecast.ageMs(key) : undefined;
+    if (abortMs === undefined || waitLeftMs(this.#call) === 0) return Infinity;
 
     const [ageMs, roundTripMs] = [wait.ofCall.waitedMs(), core.servers.quorumLatencyMs()];
     if (ageMs > abortMs + roundTripMs) return Infinity;
@@ -191,15 +190,19 @@ export class Waiter {
     const { context, core, key, interruption } = this.#call;
     if (interruption.interrupted()) return;
     this.#leaveQueues();
-    this.#since = after(this.#since, core.abortForecast.ageMs() ?? 0);
+    this.#since = after(this.#since, core.abortForecast.ageMs(key) ?? 0);
     this.#local = context.localQueue.enter(key, this.#since);
     await this.#local.turn(waitLeftMs(this.#call), interruption);
   }
 
-  /** A semaphore's requests outlive its calls, and their signal is only the semaphore's way to end them. */
-  #hasOwnSignal(): boolean {
-    const { signal, callKind } = this.#call.options;
-    return signal !== undefined && callKind !== "permitLine";
+  /**
+   * A call that has stepped back may be aborted for that very reason, so it must not keep the forecast alive.
+   * A semaphore's requests outlive its calls, and their signal is only the semaphore's way to end them.
+   */
+  #usesForecast(): boolean {
+    const { options, wait } = this.#call;
+    const hasOwnSignal = options.signal !== undefined && options.callKind !== "permitLine";
+    return hasOwnSignal && this.#since === wait.ofCall.startedAt;
   }
 
   // Ending
@@ -213,8 +216,9 @@ export class Waiter {
   }
 
   leave(): void {
-    const { core, wait } = this.#call;
-    if (isAborted(this.#call) && this.#hasOwnSignal()) core.abortForecast.onAbort(wait.ofCall.waitedMs());
+    const { core, key, wait } = this.#call;
+    if (isAborted(this.#call) && this.#usesForecast())
+      core.abortForecast.onAbort(key, wait.ofCall.waitedMs());
     this.#leaveQueues();
   }
 

@@ -64,6 +64,44 @@ test("a call that nobody else is waiting behind gets the key shortly before its 
   expect(await stage.wait(locker.acquire("a", { signal: timeout(stage, TIMEOUT_MS) }))).toBeDefined();
 });
 
+test("an abort on one key doesn't reorder the waiters for another", async () => {
+  const stage = createStage();
+  const [holder, { locker }] = (await distantClients(stage, 2)) as [Client, Client];
+  const lease = await stage.wait(holder.locker.acquire("a"));
+  await stage.wait(holder.locker.acquire("b"));
+  await stage.error(locker.acquire("b", { signal: timeout(stage, TIMEOUT_MS) }));
+
+  const served: number[] = [];
+  const calls = [0, 1].map(async (call) => {
+    await stage.time.sleep(450 * call);
+    await locker.withLock("a", { signal: timeout(stage, 60_000) }, () => served.push(call));
+  });
+  void stage.time.sleep(600).then(() => lease.release());
+  await stage.wait(Promise.all(calls));
+  expect(served).toEqual([0, 1]);
+});
+
+test("one slow holder doesn't keep calls with a signal behind those without one", async () => {
+  const stage = createStage();
+  const [{ locker }] = (await distantClients(stage, 1)) as [Client];
+  const abortedAt: number[] = [];
+  const startedAt = stage.time.trueMs();
+  const elapsedMs = (): number => stage.time.trueMs() - startedAt;
+  // Six loops keep each other waiting for about a second.
+  const loop = async (hasSignal: boolean): Promise<void> => {
+    while (elapsedMs() < 40_000) {
+      const signal = hasSignal ? timeout(stage, 1_600) : undefined;
+      await locker
+        .withLock("a", { signal }, () => stage.time.sleep(60))
+        .catch(() => abortedAt.push(elapsedMs()));
+    }
+  };
+  const slowHolder = stage.time.sleep(2_000).then(() => locker.withLock("a", () => stage.time.sleep(2_000)));
+  await stage.wait(Promise.all([slowHolder, ...[true, false, false, true, false, false].map(loop)]));
+  expect(abortedAt.length).toBeGreaterThan(0);
+  expect(Math.max(...abortedAt)).toBeLessThan(15_000);
+});
+
 async function distantClients(stage: Stage, count: number): Promise<readonly Client[]> {
   const clients: Client[] = [];
   for (let i = 0; i < count; i++) {
