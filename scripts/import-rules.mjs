@@ -16,7 +16,7 @@ const DRIVERS =
   "(ioredis|redis|pg|mysql2|mongodb|etcd3|memjs|libsql|better-sqlite3|node-zookeeper-client|yaml)(/.*)?";
 const ASYNC_CONTEXT = "core/runtime/async-context";
 const REAL_TIME = "core/runtime/real-time";
-const LEADER_SIGNAL = "core/runtime/leader-signal";
+const LEADERSHIP = "core/runtime/leadership";
 const BACKEND = "core/store/backend";
 const BASICS = ["core/(protocol|errors|options)/", ASYNC_CONTEXT];
 const LOCK = [...BASICS, "core/locker/"];
@@ -44,7 +44,7 @@ const LOCKER_LAYERS = [
 const RULES = [
   { of: "core/protocol/" },
   { of: "core/runtime/process-refs", may: [ASYNC_CONTEXT, REAL_TIME], types: ["core/protocol/time"] },
-  ...[ASYNC_CONTEXT, LEADER_SIGNAL, REAL_TIME].map((of) => ({ of })),
+  ...[ASYNC_CONTEXT, LEADERSHIP, REAL_TIME].map((of) => ({ of })),
   { of: "core/errors/", types: ["core/protocol/"] },
   { of: "core/store/", may: ["core/(errors|protocol)/", REAL_TIME] },
   { of: "core/options/", may: [...BASICS, "core/store/address"], types: [BACKEND] },
@@ -66,7 +66,7 @@ const RULES = [
       "core/(errors|options|locker)/",
       "core/protocol/(time|backoff|deadlines|validity|owner)",
       ASYNC_CONTEXT,
-      LEADER_SIGNAL,
+      LEADERSHIP,
     ],
     types: [BACKEND],
   },
@@ -90,7 +90,7 @@ const RULES = [
       "core/errors/",
       "core/protocol/token",
       "core/options/keys",
-      "core/runtime/(async-context|leader-signal|real-time)",
+      "core/runtime/(async-context|leadership|real-time)",
     ],
   },
   {

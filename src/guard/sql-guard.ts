@@ -144,11 +144,17 @@ export function sqlGuard<Tx>(database: SqlDatabase<Tx>, settings: SqlSettings): 
   };
 }
 
+/** Why an unqualified table is ambiguous, and the table that other writers may be using. @internal */
+export interface Ambiguity {
+  readonly reason: string;
+  readonly existingTable: string | undefined;
+}
+
 const unambiguousPools = new WeakSet<object>();
 
 /**
- * Demands a qualified `table` if `findAmbiguity` resolves to a reason. A pool that has passed isn't asked
- * again.
+ * Demands a qualified `table` if `findAmbiguity` resolves to a reason. A `pool` that has passed isn't asked
+ * again. `createTable` passes none, because a migration may create the schemas only afterwards.
  *
  * Suppose that two services with different default databases write the same rows. With a table each, neither
  * would see the other's marks, and a stale write would pass. Or suppose that two tenants have their own
@@ -158,17 +164,23 @@ const unambiguousPools = new WeakSet<object>();
  * @internal
  */
 export async function refuseAmbiguousTable(
-  pool: object,
+  pool: object | undefined,
   { call, schema, name }: SqlSettings,
-  findAmbiguity: () => Promise<string | undefined>,
+  findAmbiguity: () => Promise<Ambiguity | undefined>,
 ): Promise<void> {
-  if (schema !== undefined || unambiguousPools.has(pool)) return;
+  if (schema !== undefined || (pool !== undefined && unambiguousPools.has(pool))) return;
 
-  const reason = await findAmbiguity();
-  if (reason === undefined) return void unambiguousPools.add(pool);
-  const message =
-    `the table ${name} is ambiguous, because ${reason}. Pass { table: "SCHEMA.${name}" } to ${call}(): ` +
-    "one table for all writers of the same data, and separate tables for separate locks";
+  const ambiguity = await findAmbiguity();
+  if (ambiguity === undefined) {
+    if (pool !== undefined) unambiguousPools.add(pool);
+    return;
+  }
+  const { reason, existingTable } = ambiguity;
+  const advice =
+    existingTable === undefined
+      ? `Pass { table: "SCHEMA.${name}" } to ${call}(): one table for all writers of the same data, and separate tables for separate locks`
+      : `Pass { table: "${existingTable}" } to ${call}() if any other user of that table writes the same data, and otherwise a table in your own schema`;
+  const message = `the table ${name} is ambiguous, because ${reason}. ${advice}`;
   throw new InvalidOptionError({ call, name: "table" }, "a qualified name", name, message);
 }
 

@@ -1,5 +1,5 @@
 /** Leader election: one of many processes runs a function, and another takes over when it stops or fails. */
-import { AbortedError, describeError, formatValue, isCleanStop, RolledBackError } from "../errors/errors.js";
+import { AbortedError, describeError, formatValue, isCleanStop } from "../errors/errors.js";
 import { optionNames, rejectUnknownOptions } from "../errors/validate.js";
 import type { HeldLease } from "../locker/hold/held-lease.js";
 import { CallbackScope } from "../locker/hold/callback-scope.js";
@@ -11,9 +11,15 @@ import { checkKey } from "../options/keys.js";
 import { resolveAcquire, type AcquireOptions, type ResolvedAcquire } from "../options/calls.js";
 import { LIMITS } from "../options/limits.js";
 import { retryDelayMs, type RetryBounds } from "../protocol/backoff.js";
-import { elapsedMs } from "../protocol/time.js";
-import { LEADER_SIGNAL } from "../runtime/leader-signal.js";
+import { elapsedMs, type Instant } from "../protocol/time.js";
+import { LEADERSHIP, type Leadership } from "../runtime/leadership.js";
 import type { RecipeContext } from "./recipe.js";
+
+/**
+ * For this long, a stopping leader's single statements still commit. After that they roll back, which ends a
+ * loop that never reads its signal.
+ */
+const LAST_STEP_MS = 5_000;
 
 /** Options for `locker.runAsLeader`. */
 export interface LeaderOptions extends Pick<AcquireOptions, "ttlMs" | "label"> {
@@ -101,7 +107,7 @@ async function serve(
   { signal, work }: { readonly signal: AbortSignal | undefined; readonly work: LeaderFunction },
 ): Promise<TermOutcome> {
   const scope = new CallbackScope(lease, { key: lease.key });
-  Object.defineProperty(lease, LEADER_SIGNAL, { value: scope.signal });
+  Object.defineProperty(lease, LEADERSHIP, { value: leadershipOf(lease, scope.signal) });
   const stopping = either(draining, signal);
   const askToStop = (): void => scope.abort(stopReasonOf(signal));
   // Closing without a drain loses the lease in the same tick. Deferring the abort lets that loss be the
@@ -119,13 +125,7 @@ async function serve(
     return release();
   };
 
-  const warnOfRollback = (error: RolledBackError): void => {
-    const message =
-      `the leader function of ${formatValue(lease.key)} was stopped, and its last guarded call was rolled back. ` +
-      "To record work that has already happened, pass { key, token } to the guard instead of the lease";
-    reporter.warn({ code: "CALLBACK_FAILED", message, key: lease.key, error });
-  };
-  const [outcome] = await Promise.allSettled([scope.run((own) => untilStopped(work, own, warnOfRollback))]);
+  const [outcome] = await Promise.allSettled([scope.run((own) => untilStopped(work, own))]);
   stopListening();
   const loss = lossOf(lease);
   const hasStopped = outcome.status === "fulfilled";
@@ -154,21 +154,37 @@ async function serve(
   return "failed";
 }
 
+function leadershipOf({ key, core: { system, reporter } }: HeldLease, signal: AbortSignal): Leadership {
+  let stoppedAt: Instant | undefined;
+  let hasWarned = false;
+  signal.addEventListener("abort", () => (stoppedAt = system.now()), { once: true });
+
+  return {
+    signal,
+    mayFinishStep: () => stoppedAt !== undefined && elapsedMs(stoppedAt, system.now()) < LAST_STEP_MS,
+    // The write may have been the only record of a message that was sent, and nothing else may report it:
+    // an abort error is a clean stop, and `Promise.all` drops every rejection but the first.
+    onRollback(error) {
+      if (hasWarned) return;
+      hasWarned = true;
+      const message =
+        `the leader function of ${formatValue(key)} was stopped, and a guarded call was rolled back. ` +
+        "To record work that has already happened, pass { key, token } to the guard instead of the lease";
+      reporter.warn({ code: "CALLBACK_FAILED", message, key, error });
+    },
+  };
+}
+
 /**
  * A function that is asked to stop may do so by throwing the abort error, or one that it has caused, such as
- * a guard's rollback. That write may have been the only record of a message that was sent, so it is reported.
+ * a guard's rollback.
  */
-async function untilStopped(
-  work: LeaderFunction,
-  lease: Lease,
-  onRollback: (error: RolledBackError) => void,
-): Promise<void> {
+async function untilStopped(work: LeaderFunction, lease: Lease): Promise<void> {
   const { signal } = lease;
   try {
     await work(lease);
   } catch (error) {
     if (!signal.aborted || !hasObeyed(error, signal.reason)) throw error;
-    if (error instanceof RolledBackError) onRollback(error);
   }
 }
 

@@ -113,6 +113,21 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
       });
     });
 
+    test("an empty database named test, which a stock MariaDB shows to everyone, is no second database", async ({
+      onTestFinished,
+    }) => {
+      const stock = await startMysql(name, {});
+      onTestFinished(() => stock.stop());
+      const admin = await connect({ uri: stock.url });
+      await admin.query("CREATE DATABASE app");
+      const app = mysql.createPool({ uri: stock.url.replace(/\/test\b(?!.*\/)/, "/app") });
+      onTestFinished(() => app.end());
+
+      await mysqlGuard(app).createTable();
+      await admin.query("CREATE TABLE test.accounts (balance int)");
+      await expect(mysqlGuard(app).createTable()).rejects.toMatchObject(NEEDS_TABLE);
+    });
+
     test("refuses outside of a transaction", async () => {
       const connection = await connect();
       for (const resource of [connection, pool]) {

@@ -89,11 +89,34 @@ await describeWithServer("postgres", "checkPostgresToken", () => {
     await postgresGuard(pool).query({ ...lease, token: 34 }, "SELECT 1");
 
     await expect(postgresGuard(tenant).createTable()).rejects.toMatchObject(NEEDS_TABLE);
-    await expect(postgresGuard(tenant).query(lease, "SELECT 1")).rejects.toMatchObject(NEEDS_TABLE);
+    await expect(postgresGuard(tenant).query(lease, "SELECT 1")).rejects.toThrow(
+      '{ table: "public.quorum_lock_marks" }',
+    );
 
     const own = postgresGuard(tenant, { table: "acme.quorum_lock_marks" });
     await own.createTable();
     await own.query(lease, "SELECT 1");
+  });
+
+  test("so must one whose schema is only created after createTable", async () => {
+    const staging = await poolOfNewRole("staging");
+    await postgresGuard(staging).createTable();
+    await pool.query("CREATE SCHEMA AUTHORIZATION staging");
+    await expect(postgresGuard(staging).query({ key: "k", token: 1 }, "SELECT 1")).rejects.toThrow(
+      "ambiguous",
+    );
+  });
+
+  test("the check has the server watch for a dead client, until its transaction ends", async () => {
+    const client = await pool.connect();
+    onTestFinished(() => client.release());
+    const interval = async (): Promise<unknown> =>
+      (await client.query("SHOW client_connection_check_interval")).rows[0].client_connection_check_interval;
+    await client.query("BEGIN");
+    await checkPostgresToken(client, { key: "watched", token: 1 });
+    expect(await interval()).toBe("1s");
+    await client.query("COMMIT");
+    expect(await interval()).toBe("0");
   });
 
   test("a role without privileges in public is told about the table option", async () => {

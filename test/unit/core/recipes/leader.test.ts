@@ -194,15 +194,14 @@ describe("a leader", () => {
     expect(await led).toBe(code);
   });
 
-  test("stops with a warning if its signal has rolled back a guarded transaction", async () => {
-    const { stage, locker, events } = await startedStage();
+  test("stops quietly if its signal has rolled back a guarded transaction", async () => {
+    const { stage, locker } = await startedStage();
     const stop = new AbortController();
     const led = locker.runAsLeader("a", { signal: stop.signal }, ({ signal }) => {
       stop.abort();
       throw new RolledBackError("a", { why: "its lease's signal has aborted" }, signal.reason);
     });
     await expect(stage.wait(led)).resolves.toBeUndefined();
-    expect(events("warning")).toMatchObject([{ code: "CALLBACK_FAILED", error: { code: "ROLLED_BACK" } }]);
   });
 
   test("rejects if its signal has stopped a guarded transaction that may have committed", async () => {
