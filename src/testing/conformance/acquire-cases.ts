@@ -50,7 +50,7 @@ export const acquireCases: readonly ConformanceCase[] = casesOnStage([], {
     checkSame("the number of different fences", new Set(fences).size, fences.length);
     checkSame("the order of the fences", fences, sorted);
   },
-  async "a rejected acquire leaves the lock as it is, even if it joins the wait queue"(stage, context) {
+  async "a rejected acquire changes nothing about the lock, even if it joins the wait queue"(stage, context) {
     // Two readings of a coarse clock can't be compared with each other, so this counts from the grant.
     await tellsTimeLeft(context, {
       ttlMs: stage.longMs,
