@@ -22,7 +22,7 @@ const HEED_FRACTION = 1 / 4;
 
 /**
  * How long a call needs to get its lock: once it has a ticket, and once it is first in this locker. With
- * two thirds of these values, thirty hosts got a fifth fewer locks in `busy-key-signals.test.ts`.
+ * two thirds of these values, thirty hosts got a fifth fewer locks in a simulation.
  */
 const NEEDED_ROUND_TRIPS = { toWin: 6, toQueue: 12 };
 /** Even on very distant servers, a call keeps its place for this part of its expected life. */
