@@ -22,6 +22,8 @@ interface Imitation {
 export interface Profile {
   /** As in the table of "Choosing backends". */
   readonly service: string;
+  /** `check` can't read a setting that locks depend on, so it must not call the server healthy. */
+  readonly hidesSettings?: true;
   readonly server: ServerName;
   /** The provider's pages that the restrictions come from. */
   readonly sources: readonly string[];
@@ -164,6 +166,7 @@ export const PROFILES: readonly Profile[] = [
   },
   {
     service: "ElastiCache Serverless",
+    hidesSettings: true,
     server: "redis-7",
     sources: [
       "https://docs.aws.amazon.com/AmazonElastiCache/latest/dg/SupportedCommands.html",
@@ -185,6 +188,7 @@ export const PROFILES: readonly Profile[] = [
   },
   {
     service: "MemoryDB",
+    hidesSettings: true,
     server: "redis-7",
     sources: ["https://docs.aws.amazon.com/memorydb/latest/devguide/restrictedcommands.html"],
     changesServers: false,

@@ -21,7 +21,8 @@ function bootstrap(locker: Locker): Promise<unknown> {
   return eventually("it is bootstrapped", () => locker.admin.bootstrap().then(() => true));
 }
 
-export async function describeProfile({ service, server, start, changesServers }: Profile): Promise<void> {
+export async function describeProfile(profile: Profile): Promise<void> {
+  const { service, server, start, changesServers, hidesSettings } = profile;
   await describeWithServer(server, `an imitation of ${service}`, () => {
     test.concurrent("runs locks, a leader and check from a URL", async ({ after }) => {
       const { url, env: settings, sleep } = await start(after);
@@ -48,7 +49,7 @@ export async function describeProfile({ service, server, start, changesServers }
 
       await sleep?.();
       const check = await run(process.execPath, [MAIN, "check"], { env: { ...process.env, ...env } });
-      expect(check.stdout).toMatch(/, healthy/);
+      expect(check.stdout).toMatch(hidesSettings ? /, not fully checked/ : /, healthy/);
       expect(check.stdout).toContain("voting");
     });
 
