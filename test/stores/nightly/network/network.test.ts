@@ -109,7 +109,7 @@ describe.skipIf(!hasLab).concurrent("behind a real network", async () => {
         const error = await errorOf();
         // MongoDB's driver only shows us a socket once it is connected.
         expect(error).toContain(`waiting for the ${name === "mongodb-8" ? "handshake" : "TCP connection"}`);
-        expect(error).not.toContain("may still execute");
+        expect(error).not.toMatch(/may still execute|did not respond in time/);
       });
     });
   }
@@ -124,7 +124,7 @@ describe.skipIf(!hasLab).concurrent("behind a real network", async () => {
         application.call("lock", "invoice", { ...AT_ONCE, ttlMs: 30_000 }),
         sleep(8_000),
       ]);
-      expect(error).toContain("may still execute");
+      expect(error).toContain("did not respond in time");
       await lab.set({});
       // The kernel would retransmit about 13 s after the request.
       await sleep(9_000);
