@@ -1,7 +1,6 @@
 /** The examples that close the locker on a signal, as they stand in the docs. */
 import { spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
-import { text } from "node:stream/consumers";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Redis } from "ioredis";
 import { redis } from "../../../src/backends/redis.js";
@@ -80,11 +79,12 @@ await describeWithServer("redis-7", "a server that gets SIGTERM", (server) => {
     };
     const child = spawn(process.execPath, [`${name}.mjs`], { cwd: project.dir, env, stdio: "pipe" });
     try {
-      const errors = text(child.stderr);
-      const ended = new Promise((resolve) => child.once("exit", (...how) => resolve(how)));
+      let errors = "";
+      child.stderr.on("data", (chunk) => (errors += chunk));
+      const ended = new Promise((resolve) => child.once("close", (...how) => resolve(how)));
       const url = `http://127.0.0.1:${port}/reports`;
       await waitUntil(
-        { what: "the server", timeoutMs: 30_000 },
+        { what: "the server", timeoutMs: 30_000, detail: () => `exit code ${child.exitCode}\n${errors}` },
         async () => (await fetch(url)).status === 404,
       );
       const answer = fetch(`${url}/${name}`, { method: "POST" });
@@ -93,7 +93,7 @@ await describeWithServer("redis-7", "a server that gets SIGTERM", (server) => {
       child.kill("SIGTERM");
       const since = performance.now();
       expect(await (await answer).text()).toBe("written\n");
-      expect([await ended, await errors]).toEqual([[0, null], ""]);
+      expect([await ended, errors]).toEqual([[0, null], ""]);
       // The grace period of Kubernetes is 30 s by default.
       expect(performance.now() - since).toBeLessThan(20_000);
       expect(await state()).toBe("free");
