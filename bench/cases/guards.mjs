@@ -33,7 +33,7 @@ const GUARDS = {
     after(() => connection.end());
     return transactions(connection, {
       schema: mysqlMarksSchema(),
-      guard: () => checkMysqlToken(connection, lease),
+      guard: () => checkMysqlToken(connection, lease, { table: "test.quorum_lock_marks" }),
     });
   },
 };

@@ -63,6 +63,7 @@ export interface MarksTableOptions {
    *
    * So `postgresGuard` and `mysqlGuard` throw `INVALID_OPTION` where an unqualified name is ambiguous: if
    * PostgreSQL's current schema isn't `public`, or if the MySQL user has access to a second database.
+   * `checkMysqlToken` always needs a qualified name.
    */
   readonly table?: string | undefined;
 }

@@ -7,7 +7,7 @@ import { checkMysqlToken, mysqlGuard, mysqlMarksSchema } from "../../../src/guar
 import { describeWithServer } from "../../tools/servers/needs.js";
 import type { RunningServer } from "../../tools/servers/running-server.js";
 import { isMariadb, startMysql, type MysqlServerName } from "../../tools/servers/start-sql.js";
-import { DATA_TABLES, NEEDS_TABLE, settled, testSqlGuard } from "./sql.js";
+import { checkInMysql, DATA_TABLES, NEEDS_TABLE, settled, testSqlGuard } from "./sql.js";
 import { mysqlDriver, testGuardedTransaction } from "./transaction.cases.js";
 
 const LEVELS = ["READ UNCOMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"] as const;
@@ -47,7 +47,7 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
       name: "checkMysqlToken",
       levels: LEVELS,
       holderWrites: 120,
-      guard: checkMysqlToken,
+      guard: checkInMysql,
       connect,
       oddConnections: async () => {
         const connection = await connect({ charset: "latin1_swedish_ci" });
@@ -72,6 +72,7 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
         return hasSnapshot ? "ER_CHECKREAD" : undefined;
       },
       firstMarksCollide: true,
+      defaultSchema: "test",
       otherSchema: { table: "locks.my_marks", quoted: "locks.my_marks", create: "CREATE DATABASE locks" },
     });
 
@@ -99,11 +100,16 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
 
       const billing = open("billing");
       await expect(mysqlGuard(billing).createTable()).rejects.toMatchObject(NEEDS_TABLE);
-      await expect(checkMysqlToken(billing, stale)).rejects.toMatchObject(NEEDS_TABLE);
       // A migration creates the second table anyway.
       await billing.query(mysqlMarksSchema());
       await expect(mysqlGuard(billing).createTable()).rejects.toMatchObject(NEEDS_TABLE);
       await expect(mysqlGuard(billing).query(stale, "DO 1")).rejects.toMatchObject(NEEDS_TABLE);
+      for (const options of [undefined, {}, { table: "quorum_lock_marks" }]) {
+        await expect(checkMysqlToken(billing, stale, options as never)).rejects.toMatchObject({
+          code: "INVALID_OPTION",
+          option: "table",
+        });
+      }
 
       const table = "shop.quorum_lock_marks";
       await pool.query(`GRANT SELECT, INSERT, UPDATE ON ${table} TO billing`);
@@ -131,12 +137,12 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
     test("refuses outside of a transaction", async () => {
       const connection = await connect();
       for (const resource of [connection, pool]) {
-        await expect(checkMysqlToken(resource, { key: "outside", token: 1 })).rejects.toThrow(
+        await expect(checkInMysql(resource, { key: "outside", token: 1 })).rejects.toThrow(
           NoTransactionError,
         );
       }
       await connection.query("SET autocommit = 0");
-      await checkMysqlToken(connection, { key: "outside", token: 2 });
+      await checkInMysql(connection, { key: "outside", token: 2 });
       await connection.query("ROLLBACK");
       expect(await markOf("outside")).toBe(1);
     });
@@ -149,10 +155,10 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
           query: (sql: string) =>
             (method === "query" ? connection.query(sql) : connection.execute(sql)).then(onlyRows),
         };
-        await expect(checkMysqlToken(orm, { key: method, token: 1 })).rejects.toThrow(NoTransactionError);
+        await expect(checkInMysql(orm, { key: method, token: 1 })).rejects.toThrow(NoTransactionError);
 
         await connection.query("START TRANSACTION");
-        await checkMysqlToken(orm, { key: method, token: 2 });
+        await checkInMysql(orm, { key: method, token: 2 });
         await connection.query("COMMIT");
         expect(await markOf(method)).toBe(2);
       },
@@ -166,7 +172,7 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
           return onlyRows(await connection.query(sql));
         },
       };
-      await expect(checkMysqlToken(orm, { key: "lost", token: 1 })).rejects.toThrow(/closed state/);
+      await expect(checkInMysql(orm, { key: "lost", token: 1 })).rejects.toThrow(/closed state/);
     });
 
     test("refuses every token if the mark is too high to be one", async () => {
@@ -190,12 +196,12 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
           async () => void (await Promise.all([connection.promise().end(), ownPool.promise().end()])),
         );
 
-        await expect(checkMysqlToken(connection, { key, token: 1 })).rejects.toThrow(NoTransactionError);
+        await expect(checkInMysql(connection, { key, token: 1 })).rejects.toThrow(NoTransactionError);
         await mysqlGuard(ownPool, { table: "test.quorum_lock_marks" }).query({ key, token: 3 }, "DO 1");
         for (const tx of [connection, connection.promise()]) {
           await connection.promise().query("START TRANSACTION");
-          await checkMysqlToken(tx, { key, token: 3 });
-          await expect(checkMysqlToken(tx, { key, token: 2 })).rejects.toMatchObject({
+          await checkInMysql(tx, { key, token: 3 });
+          await expect(checkInMysql(tx, { key, token: 2 })).rejects.toMatchObject({
             code: "STALE_TOKEN",
             highest: 3,
           });
@@ -227,7 +233,7 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
           await older.query("START TRANSACTION");
           await older.query("SELECT COUNT(*) FROM quorum_lock_marks");
           await meanwhile?.();
-          return settled(checkMysqlToken(older, lease).finally(() => older.query("ROLLBACK")));
+          return settled(checkInMysql(older, lease).finally(() => older.query("ROLLBACK")));
         };
 
         expect(await afterRead(() => inTransaction({ ...lease, token: 2 }))).toMatchObject({
@@ -241,13 +247,13 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
     test("a suspended holder blocks newer ones for a bounded time, and the error's query finds it", async () => {
       const [suspended, newer] = [await connect(), await connect()];
       await suspended.query("START TRANSACTION");
-      await checkMysqlToken(suspended, { key: "locked", token: 1 });
+      await checkInMysql(suspended, { key: "locked", token: 1 });
       // MySQL ignores `waitMs`.
       const ownSeconds = isMariadb(name) ? 50 : 1;
       await newer.query(`SET SESSION innodb_lock_wait_timeout = ${ownSeconds}`);
       await newer.query("START TRANSACTION");
       const guarded = (): Promise<unknown> =>
-        settled(checkMysqlToken(newer, { key: "locked", token: 2 }, { waitMs: 1000 }));
+        settled(checkInMysql(newer, { key: "locked", token: 2 }, { waitMs: 1000 }));
       const error = await guarded();
       expect(error).toMatchObject({ code: "GUARD_BLOCKED" });
       const [own] = await newer.query("SELECT @@innodb_lock_wait_timeout AS own");
@@ -256,7 +262,7 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
       expect(await guarded()).toMatchObject({ code: "GUARD_BLOCKED" });
 
       await newer.query("SET SESSION innodb_lock_wait_timeout = 50");
-      const retry = checkMysqlToken(newer, { key: "locked", token: 2 }, { waitMs: 50_000 });
+      const retry = checkInMysql(newer, { key: "locked", token: 2 }, { waitMs: 50_000 });
       await waiting(1);
       const [waits] = await pool.query(/SELECT .*/.exec(String(error))?.[0] ?? "");
       expect(waits).toMatchObject([{ blocking_pid: suspended.threadId }]);

@@ -71,6 +71,7 @@ await describeWithServer("postgres", "checkPostgresToken", () => {
     waiting,
     oldSnapshot: (level) => (level === LOW_LEVEL ? undefined : SERIALIZATION_FAILURE),
     aborted: IN_FAILED_TRANSACTION,
+    defaultSchema: "public",
     otherSchema: { table: "Locks.my_marks", quoted: '"Locks".my_marks', create: 'CREATE SCHEMA "Locks"' },
   });
 

@@ -1,7 +1,13 @@
 import { describe, expect, test } from "vitest";
 import { MarkTableMissingError, StaleTokenError } from "../../../src/core/errors/errors.js";
 import { MAX_KEY_BYTES } from "../../../src/core/options/keys.js";
-import type { CheckedLease, MultiLeaseLike } from "../../../src/guard/postgres.js";
+import { checkMysqlToken } from "../../../src/guard/mysql.js";
+import type {
+  CheckedLease,
+  LeaseLike,
+  MultiLeaseLike,
+  TokenCheckOptions,
+} from "../../../src/guard/postgres.js";
 import { LIMITS } from "../../../src/core/options/limits.js";
 import { figure } from "../../tools/kit.js";
 import { expectEveryKeyGuarded } from "./every-key.js";
@@ -11,6 +17,18 @@ export const DATA_TABLES = [
   "CREATE TABLE data (id int PRIMARY KEY, n bigint NOT NULL, token bigint NOT NULL)",
   "CREATE TABLE history (id int, n bigint, token bigint NOT NULL, PRIMARY KEY (id, n))",
 ];
+
+/** `checkMysqlToken`, by default with the table of marks in the database that our servers' URLs name. */
+export function checkInMysql(
+  connection: Parameters<typeof checkMysqlToken>[0],
+  lease: LeaseLike | MultiLeaseLike,
+  options?: TokenCheckOptions,
+): Promise<void> {
+  return checkMysqlToken(connection, lease, {
+    ...options,
+    table: options?.table ?? "test.quorum_lock_marks",
+  });
+}
 
 /** The error that asks for the `table` option. */
 export const NEEDS_TABLE: object = {
@@ -50,6 +68,7 @@ export interface SqlGuard<Client extends Connection> {
   readonly aborted?: string;
   /** Transactions that write the first mark of a key may end in a deadlock. */
   readonly firstMarksCollide?: boolean;
+  readonly defaultSchema: string;
   readonly otherSchema: { readonly table: string; readonly quoted: string; readonly create: string };
 }
 
@@ -397,9 +416,8 @@ export function testSqlGuard<Client extends Connection>(db: SqlGuard<Client>) {
 
     // A second service would get separate marks if it were told to create its own table.
     await client.query("START TRANSACTION");
-    const second = await settled(
-      db.guard(client, { key: "k", token: 1 }, { table: table.split(".")[1] ?? "" }),
-    );
+    const ownTable = table.replace(/^\w+/, db.defaultSchema);
+    const second = await settled(db.guard(client, { key: "k", token: 1 }, { table: ownTable }));
     await client.query("ROLLBACK");
     expect(second).toMatchObject({ code: "MARK_TABLE_MISSING", existingTable: table, statement: undefined });
     expect(String(second)).toContain(`{ table: "${table}" }`);

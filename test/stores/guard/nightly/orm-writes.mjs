@@ -92,7 +92,9 @@ const { setBalance } = await import(`./${orm}-${isPostgres ? "postgres" : "mysql
 const guards = isPostgres
   ? await import("quorum-lock/guard/postgres")
   : await import("quorum-lock/guard/mysql");
-const guard = guards.checkPostgresToken ?? guards.checkMysqlToken;
+const guard =
+  guards.checkPostgresToken ??
+  ((tx, lease) => guards.checkMysqlToken(tx, lease, { table: `test_${orm}.quorum_lock_marks` }));
 const schema = guards.postgresMarksSchema ?? guards.mysqlMarksSchema;
 
 const [db, query, transaction] = await OPENED[orm]();
