@@ -13,7 +13,7 @@ const SRC = fileURLToPath(new URL("../src", import.meta.url));
 
 /** The packages that must only load when they are needed. Any file may import the others. */
 const DRIVERS =
-  "(ioredis|redis|pg|mysql2|mongodb|etcd3|memjs|libsql|better-sqlite3|node-zookeeper-client|yaml)(/.*)?";
+  "(ioredis|redis|pg|mysql2|mongodb|etcd3|memjs|libsql|better-sqlite3|node-zookeeper-client|pino|yaml)(/.*)?";
 const ASYNC_CONTEXT = "core/runtime/async-context";
 const REAL_TIME = "core/runtime/real-time";
 const LEADERSHIP = "core/runtime/leadership";

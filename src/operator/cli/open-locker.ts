@@ -28,7 +28,7 @@ export async function withLocker<T>(
   use: (locker: Locker, options: ResolvedOptions) => Promise<T>,
 ): Promise<T> {
   const logLevel = config.settings.get("logLevel")?.value as LogLevel | undefined;
-  const logger = logLevel && stderrLogger(logLevel);
+  const logger = logLevel && (await stderrLogger(logLevel));
   requireBackends(config);
   for (const warning of config.warnings) printError(warning);
   if (config.backends.some(({ kind }) => kind === "memory")) {
