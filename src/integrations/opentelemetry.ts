@@ -6,7 +6,6 @@ import type { Locker } from "../core/api/locker.js";
 import { measureWith } from "./telemetry/measure-with.js";
 import { checkArguments } from "./telemetry/count-locks.js";
 import { traceWith } from "./telemetry/trace-with.js";
-import { rejectOldPackage } from "../core/errors/package-version.js";
 import { optionNames } from "../core/errors/validate.js";
 
 /** Options for {@link instrumentLocker}. */
@@ -39,13 +38,12 @@ const SCOPE = "quorum-lock";
  * instrumentLocker(locker, { groupKey: (key) => key.split(/[:#]/)[0] ?? "" });
  * ```
  *
- * @throws InvalidOptionError, MissingPackageError
+ * @throws InvalidOptionError
  */
 export function instrumentLocker(
   lockers: Locker | readonly Locker[],
   options: InstrumentationOptions = {},
 ): () => void {
-  rejectOldPackage("@opentelemetry/api", "instrumentLocker needs");
   const all = checkArguments(
     lockers,
     options,

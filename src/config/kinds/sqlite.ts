@@ -1,7 +1,6 @@
 /** SQLite files, through node:sqlite, libsql or better-sqlite3. */
 import type { DatabaseClass } from "../../backends/sqlite/client.js";
 import { MissingPackageError } from "../../core/errors/errors.js";
-import { rejectOldPackage } from "../../core/errors/package-version.js";
 import { given, type Kind } from "../kind.js";
 
 /** The example in errors. With a relative path, the lock would depend on the working directory. */
@@ -38,19 +37,14 @@ export async function findDriver(): Promise<string> {
   const causes: unknown[] = [];
   for (const name of ["libsql", "better-sqlite3"] as const) {
     try {
-      rejectOldPackage(name, what);
       await databaseClass(name);
       return name;
     } catch (error) {
-      // Not installed, too old, or built for another platform.
+      // Not installed, or built for another platform.
       causes.push(error);
     }
   }
-  const tooOld = causes.find((cause) => cause instanceof MissingPackageError);
-  throw (
-    tooOld ??
-    new MissingPackageError(["libsql", "better-sqlite3"], what, { cause: new AggregateError(causes) })
-  );
+  throw new MissingPackageError(["libsql", "better-sqlite3"], what, { cause: new AggregateError(causes) });
 }
 
 /** Bundlers must ignore these packages, because native addons don't work in a bundle. */

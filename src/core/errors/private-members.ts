@@ -1,6 +1,6 @@
 /**
- * Checks the private or undocumented members of a driver before we depend on them. Any release may change
- * them, so we check their types and not the version: a newer driver that still has them keeps working.
+ * Checks the private or undocumented members of a driver before we depend on them. The peer ranges in
+ * package.json stop at the next major version, but a minor release may change such a member too.
  * `docs/internals/connections.md` lists them all, including those that we can do without.
  */
 import { MissingPackageError } from "./errors.js";

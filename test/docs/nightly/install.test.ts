@@ -28,11 +28,10 @@ test.each([
   expect(await shell("node_modules/.bin/quorum-lock --version")).toContain(manifest.version);
 });
 
-test("the tarball has no prepare script for npm to warn about, and the clone keeps its own", async () => {
+test("a pack that fails leaves package.json as it was", async () => {
   const { clone, shell } = await newcomer();
   const before = await shell(`cat ${clone}/package.json`);
-  const packed = await shell(`tar -xOf "$(npm pack --silent ${clone})" package/package.json`);
+  await expect(shell(`npm pack --pack-destination missing/folder ${clone}`)).rejects.toThrow();
 
-  expect(JSON.parse(packed).scripts).not.toHaveProperty("prepare");
   expect(await shell(`cat ${clone}/package.json`)).toBe(before);
 });

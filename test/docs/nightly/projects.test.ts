@@ -22,8 +22,6 @@ beforeAll(async () => {
     esbuild: "0.28.2",
     ioredis: "6.0.0",
     jest: "30.5.2",
-    // Too old for the adapter, but no reason to refuse the installation.
-    redis: "4.7.1",
     rollup: "4.71.1",
     "ts-jest": "29.4.15",
     typescript: "5.9.3",

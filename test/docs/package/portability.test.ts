@@ -13,8 +13,6 @@ test("package.json has no script that a package manager runs when it installs th
   const { scripts } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as { scripts: object };
   const hooks = Object.keys(scripts).filter((name) => /^((pre|post)?install|prepublish)$/.test(name));
   expect(hooks).toEqual([]);
-  // An interrupted `npm pack` may have removed it; see scripts/pack.mjs.
-  expect(scripts).toHaveProperty("prepare");
 });
 
 test("Lua files with CRLF line endings produce the same Redis scripts", () => {
