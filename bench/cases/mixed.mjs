@@ -1,10 +1,10 @@
 /** Redis, etcd and memcached, each alone and as one quorum. */
 import assert from "node:assert/strict";
-import Benchmark from "benchmark";
 import { openLocker } from "../../dist/lib/config/index.js";
 import * as alternatives from "../alternatives.mjs";
 import { summaryOf } from "../figures.mjs";
 import { compare, measure } from "../measure.mjs";
+import { repeat } from "../repeat.mjs";
 
 /** @typedef {import("../tools.mjs").Tools} Tools */
 
@@ -37,7 +37,7 @@ export async function mixedOperations(tools) {
   const rows = [];
   for (const [name, backends] of Object.entries(setups)) {
     const times = await tools.scope(async () => timeOperations(await open(backends, tools), tools));
-    rows.push([name, ...times.map(({ sample }) => summaryOf(sample.map((seconds) => seconds * 1e6)))]);
+    rows.push([name, ...times.map(summaryOf)]);
     tools.progress(name);
   }
   return {
@@ -47,19 +47,20 @@ export async function mixedOperations(tools) {
 }
 
 /**
- * Resolves to the statistics of acquire, extend and release. benchmark.js can't await a setup, so each uses
+ * Resolves to the samples of acquire, extend and release. benchmark.js can't await a setup, so each uses
  * the leases of the one before.
  */
 async function timeOperations(locker, { quick }) {
   await measure((number) => cycleOf(locker)(`key-${number}`), { ms: quick ? 50 : WARM_UP_MS });
 
+  const plan = quick ? { samples: 1, sampleMs: 50 } : { samples: ROUNDS, sampleMs: 150 };
   const leases = [];
   let keys = 0;
   const acquire = async () => leases.push(await locker.acquire(`timed-${keys++}`, LEASE));
-  const acquiring = await timeWithBenchmark(acquire, quick);
+  const acquiring = await repeat(acquire, plan);
 
   let turn = 0;
-  const extending = await timeWithBenchmark(() => leases[turn++ % leases.length].extend(), quick);
+  const extending = await repeat(() => leases[turn++ % leases.length].extend(), plan);
 
   async function release() {
     if (leases.length > 0) assert.equal(await leases.pop().release(), "released");
@@ -67,24 +68,9 @@ async function timeOperations(locker, { quick }) {
   // If the leases run out, the last samples have timed nothing, so it starts again with more.
   for (let needed = RELEASES_PER_ACQUIRE * leases.length; ; needed *= 2) {
     while (leases.length < needed) await Promise.all(Array.from({ length: 32 }, acquire));
-    const releasing = await timeWithBenchmark(release, quick);
+    const releasing = await repeat(release, plan);
     if (leases.length > 0) return [acquiring, extending, releasing];
   }
-}
-
-/** Resolves to benchmark.js's statistics, in seconds. */
-function timeWithBenchmark(operation, quick) {
-  return new Promise((resolve, reject) => {
-    const benchmark = new Benchmark({
-      defer: true,
-      // A sample counts as a round, so it lasts about as long as a turn.
-      minTime: quick ? 0.05 : 0.2,
-      maxTime: quick ? 0.1 : 2,
-      fn: (deferred) => void operation().then(() => deferred.resolve(), reject),
-      onComplete: () => resolve(benchmark.stats),
-    });
-    benchmark.run();
-  });
 }
 
 /**
