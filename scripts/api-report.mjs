@@ -1,5 +1,5 @@
 /**
- * Writes the public API of the built package to docs/internals/api.md, without comments. With `--check`, it
+ * Writes the public API of the built package to test/docs/types/api-report.md, without comments. With `--check`, it
  * fails if that file is out of date. So every change to the API shows up in a diff, even one to a type that
  * is only used indirectly.
  */
@@ -9,7 +9,7 @@ import { format } from "oxfmt";
 // TypeScript 7 has no compiler API.
 import ts from "typescript-6";
 
-const PAGE = "docs/internals/api.md";
+const PAGE = "test/docs/types/api-report.md";
 const root = fileURLToPath(new URL("..", import.meta.url));
 const { name: packageName, exports } = JSON.parse(readFileSync(`${root}package.json`, "utf8"));
 const entries = Object.entries(exports)

@@ -1,10 +1,13 @@
 /**
- * Generates the API reference in docs/api/ from doc comments, one page per entry point. The pages aren't
- * committed.
+ * Generates the API reference in docs/api/ from the docstrings, one page per entry point. With `--check`, it
+ * fails if the committed pages are out of date.
  */
-import { readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { register } from "node:module";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { isDeepStrictEqual } from "node:util";
 
 // TypeDoc needs the compiler's API, which TypeScript 7 does not have.
 const resolve = `export const resolve = (name, context, next) =>
@@ -14,7 +17,7 @@ const { Application, Comment, CommentTag, Converter, ReflectionKind } = await im
 
 const MAIN = "quorum-lock";
 /** What every user needs. The index and the main page both open with these, in this order. */
-const ESSENTIALS = ["createLocker", "Locker", "Lease"];
+const ESSENTIALS = ["createLocker", "Locker", "WithLockOptions", "Lease"];
 const FIRST_SECTION = "Essentials";
 /**
  * The other sections of the main page, each with the source files whose exports it lists. The first match
@@ -37,11 +40,12 @@ const entryPoints = Object.values(exports).flatMap(({ default: built }) =>
   built === undefined ? [] : [built.replace("./dist/lib/", `${root}src/`).replace(/js$/, "ts")],
 );
 
+const scratch = mkdtempSync(join(tmpdir(), "quorum-lock-api-"));
 const app = await Application.bootstrapWithPlugins({
   entryPoints,
   tsconfig: `${root}tsconfig.build.json`,
   plugin: ["typedoc-plugin-markdown"],
-  outputs: [{ name: "markdown", path: `${root}docs/api` }],
+  outputs: [{ name: "markdown", path: scratch }],
   router: "module",
   readme: "none",
   logLevel: "Warn",
@@ -55,7 +59,12 @@ const app = await Application.bootstrapWithPlugins({
   useCodeBlocks: true,
   // A function and its type can have names that differ only in case, and would then share an anchor.
   useHTMLAnchors: true,
-  entryFileName: "index",
+  entryFileName: "README",
+  expandParameters: true,
+  expandObjects: true,
+  sort: ["kind", "source-order"],
+  sortEntryPoints: false,
+  tableColumnSettings: { hideModifiers: true, hideInherited: true, hideOverrides: true },
   pageTitleTemplates: {
     module: ({ name }) => importPathOf(name),
   },
@@ -70,7 +79,7 @@ app.converter.on(Converter.EVENT_RESOLVE_BEGIN, ({ project }) => {
     // Use the name that users import.
     entry.name = entry.name.replace(/^(backends|core|integrations|operator)\//, "").replace(/^index$/, MAIN);
     const [, about] = /^\/\*\*([\s\S]*?)\*\//.exec(readFileSync(entryPoints[i], "utf8"));
-    const text = about.replaceAll(/\n \*/g, "\n").trim();
+    const text = about.replaceAll(/\n \* ?/g, "\n").trim();
     // TypeDoc would treat it as the first export's comment.
     for (const child of entry.children) if (textOf(child) === text) delete child.comment;
     entry.comment = new Comment([{ kind: "text", text }]);
@@ -78,6 +87,7 @@ app.converter.on(Converter.EVENT_RESOLVE_BEGIN, ({ project }) => {
   }
   // An error class has three members of its own and inherits twenty.
   for (const member of project.getReflectionsByKind(ReflectionKind.ClassMember)) {
+    if (member.parent.kind !== ReflectionKind.Class) continue;
     if (member.inheritedFrom !== undefined || member.kind === ReflectionKind.Constructor) {
       project.removeReflection(member);
     }
@@ -94,7 +104,63 @@ const essentials = ESSENTIALS.map((name) => {
 main.groups.find(({ title }) => title === FIRST_SECTION).children = essentials;
 for (const essential of essentials) listOwnMembersFirst(essential);
 await app.generateOutputs(project);
-writeFileSync(`${root}docs/api/index.md`, indexPage());
+const pages = new Map(
+  [...pagesIn(scratch)].map(([name, text]) => [name, withLinks(withoutBoilerplate(text), name)]),
+);
+pages.set("README.md", indexPage());
+rmSync(scratch, { recursive: true });
+
+if (process.argv.includes("--check")) checkPages();
+else writePages();
+
+function pagesIn(folder) {
+  const names = readdirSync(folder, { recursive: true, encoding: "utf8" }).filter((name) =>
+    name.endsWith(".md"),
+  );
+  return new Map(
+    names.map((name) => [name, readFileSync(join(folder, name), "utf8").replaceAll("\r\n", "\n")]),
+  );
+}
+
+function checkPages() {
+  if (isDeepStrictEqual(pagesIn(`${root}docs/api`), pages)) return;
+  console.error("docs/api is not up to date: run npm run docs");
+  process.exitCode = 1;
+}
+
+function writePages() {
+  rmSync(`${root}docs/api`, { recursive: true, force: true });
+  for (const [name, text] of pages) {
+    const file = join(root, "docs/api", name);
+    mkdirSync(dirname(file), { recursive: true });
+    writeFileSync(file, text);
+  }
+}
+
+/**
+ * TypeDoc repeats each signature under the headings "Parameters" and "Returns". Our docstrings describe those
+ * in their text, so only the links to the types are worth keeping.
+ */
+function withoutBoilerplate(page) {
+  const repetitions = /(?:^#+ (?:Type Parameters|Parameters|Returns)\n\n(?:.+\n)+\n?)+/gm;
+  const linksIn = (text) => {
+    const links = new Set(
+      text.match(/\[`\w+`\]\([^)]+\)/g)?.filter((link) => !link.includes("type-parameter")),
+    );
+    return links.size === 0 ? "" : `Types: ${[...links].join(", ")}.\n\n`;
+  };
+  return page
+    .replaceAll(repetitions, linksIn)
+    .replaceAll(/^#+ (?:Extends|Extended by|Inherited from|Overrides)\n\n(?:.+\n)+\n?/gm, "")
+    .replaceAll(/^#+ Call Signature\n\n/gm, "")
+    .replaceAll(/^#+ (Examples?|Throws)$/gm, "**$1:**");
+}
+
+/** A docstring names a guide by its path, because an editor couldn't follow a relative link. */
+function withLinks(page, name) {
+  const up = "../".repeat(name.split("/").length);
+  return page.replaceAll(/`?\bdocs\/((?!internals)[\w/-]+\.md(?:#[\w-]+)?)`?/g, `[$1](${up}$1)`);
+}
 
 function textOf({ comment }) {
   return Comment.combineDisplayParts(comment?.summary);
@@ -114,7 +180,7 @@ function assignSection(child) {
   child.comment.blockTags.push(new CommentTag("@group", [{ kind: "text", text: section }]));
 }
 
-/** Otherwise the operator methods that `Locker` inherits would be listed between `acquire` and `withLock`. */
+/** Otherwise the other kinds of lock, which `Locker` inherits, would be listed before `withLock`. */
 function listOwnMembersFirst({ groups = [] }) {
   const rankOf = (member) => (member.inheritedFrom === undefined ? 0 : 1);
   for (const { children } of groups) children.sort((a, b) => rankOf(a) - rankOf(b));
@@ -134,8 +200,9 @@ function indexPage() {
   );
   return `# API reference
 
-Most applications need only these three, all exported by \`${MAIN}\`:
+These pages are generated from the docstrings, which your editor shows too. Most applications need only these:
 
+- [\`openLocker\`](config.md#openlocker): Opens a locker from URLs, environment variables or a file.
 ${essentialLines.join("\n")}
 
 ## Entry points
