@@ -11,14 +11,15 @@ import type { ResolvedOptions } from "./locker.js";
 export interface AcquireOptions {
   /**
    * How long the lock outlives its last renewal, as after a crash, in milliseconds, up to one day. Default:
-   * the locker's `ttlMs`. Consul, etcd and memcached let a lock expire up to 2, 3 and 4 seconds late.
+   * the locker's `ttlMs`, which is 10,000, or 30,000 on a single durable backend. Consul, etcd and memcached
+   * let a lock expire up to 2, 3 and 4 seconds late.
    *
    * Unlike in redlock, it doesn't limit how long you hold the lock. For that, add `keepAlive: false`.
    */
   readonly ttlMs?: number | undefined;
   /**
-   * How long to wait for a holder to release the lock, in milliseconds. Default: the locker's `waitMs`. Not
-   * allowed in `tryAcquire`.
+   * How long to wait for a holder to release the lock, in milliseconds. Default: the locker's `waitMs`, which
+   * is about 40,000. Not allowed in `tryAcquire`.
    *
    * It is not a timeout. A held lock is reported two round trips after the wait. Silent backends always get
    * five seconds, and can delay the call until ten seconds after its wait, plus the time to connect.
@@ -48,9 +49,9 @@ export interface AcquireOptions {
 export interface CallbackOptions extends AcquireOptions {
   /**
    * How long the callback may take, in milliseconds, not counting the wait. After that, `lease.signal`
-   * aborts. The lock is kept until the callback settles, and the call then rejects with `TIMEOUT`. That never
-   * hides an `OUTCOME_UNKNOWN`, or an inner call's error with `returned`: those are passed on. To free the
-   * lock of a callback that hangs, pass `ttlMs` with `keepAlive: false` instead. Default: no limit.
+   * aborts. The lock is kept until the callback settles, and the call then rejects with `TIMEOUT`. If the
+   * callback's own error shows that a write may have committed, you get that error instead. To free the lock
+   * of a callback that hangs, pass `ttlMs` with `keepAlive: false`. Default: no limit.
    */
   readonly callbackTimeoutMs?: number | undefined;
 }

@@ -14,7 +14,7 @@ const LONG_WAIT_MS = 1_000;
 export function warnOfLoss(call: Call, lost: LostAttempt): void {
   const { context, core, key, kind, wait, attempts } = call;
   if (!isRefusal(lost)) warnIfQuorumLost(core);
-  // A service may wait for a busy lock all day, so only a person at a terminal is told of that.
+  // A service may wait for a busy lock all day, so that is only worth a warning on a terminal.
   if (isRefusal(lost) && !core.isOnTerminal) return;
 
   const isLong = wait.waitedMs() >= LONG_WAIT_MS && waitLeftMs(call) >= LONG_WAIT_MS;
