@@ -9,21 +9,28 @@ import { postgresGuard } from "quorum-lock/guard/postgres";
 
 const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL });
 pool.on("error", console.error); // or an idle connection that breaks would crash the process
-const db = postgresGuard(pool);
-await db.createTable();
-
 const locker = await openLocker();
 process.once("SIGTERM", shutDown).once("SIGINT", shutDown);
 
-await locker.withLock("account:7", async (lease) => {
-  await db.query(lease, "CREATE TABLE IF NOT EXISTS accounts (id, balance) AS VALUES (7, 100)");
+// #region guard
+const db = postgresGuard(pool); // from "quorum-lock/guard/postgres", with your pg pool
+await db.createTable(); // for the highest token of each key
+// #endregion
 
-  // The write depends on this read, so it needs the guard too.
+await locker.withLock("migration", (lease) =>
+  db.query(lease, "CREATE TABLE IF NOT EXISTS accounts (id, balance) AS VALUES (7, 100)"),
+);
+
+// #region guard
+await locker.withLock("account:7", async (lease) => {
   const { rows } = await db.query(lease, "SELECT balance FROM accounts WHERE id = 7");
-  await sleep(1_000); // a slow fraud check
+  await sleep(1_000); // slow work outside the database, such as a fraud check
+
+  // If we have lost the lock and a newer holder has been here, this throws and writes nothing.
   await db.query(lease, "UPDATE accounts SET balance = $1::numeric + 20 WHERE id = 7", [rows[0].balance]);
   console.log(`Added 20 to ${rows[0].balance}, with token ${lease.token}`);
 });
+// #endregion
 await shutDown();
 
 /** Gives a running deposit ten seconds to finish. */

@@ -1,0 +1,24 @@
+/** The README's first two examples. They need Redis, etcd and memcached on their usual ports. */
+// #region withLock
+import { openLocker } from "quorum-lock/config";
+
+const locker = await openLocker({
+  backends: ["redis://127.0.0.1:6379", "etcd://127.0.0.1:2379", "memcached://127.0.0.1:11211"],
+});
+
+await locker.withLock("report:daily", async (lease) => {
+  console.log(`Holding ${lease.key}, with fencing token ${lease.token}`);
+});
+// #endregion
+
+// #region acquire
+const lease = await locker.acquire("import:orders", { ttlMs: 10_000, keepAlive: false });
+try {
+  for (const page of [1, 2, 3]) {
+    await lease.extend(); // another ten seconds; throws if the lock was lost
+    console.log(`Importing page ${page}`);
+  }
+} finally {
+  await lease.release();
+}
+// #endregion
