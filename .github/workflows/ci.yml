@@ -30,3 +30,32 @@ jobs:
         with:
           init-shell: none
       - run: bash .ci/run
+  # The job above covers Node 20, and the nightly run covers the newest Node.
+  core:
+    strategy:
+      fail-fast: false
+      matrix:
+        node: [22, 24]
+    runs-on: ubuntu-latest
+    container:
+      image: node:${{ matrix.node }}-bookworm
+      options: --init
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v4
+      - run: npm ci --no-audit --no-fund
+      - run: npm test
+  # As on a developer's machine that isn't Debian: testcontainers runs all servers.
+  testcontainers:
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    env:
+      QUORUM_LOCK_SERVER_SOURCES: docker
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+      - run: npm ci --no-audit --no-fund
+      - run: npm test
+      - run: npm run demo

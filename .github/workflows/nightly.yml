@@ -66,20 +66,6 @@ jobs:
           init-shell: none
       - run: npm ci --no-audit --no-fund
       - run: npm run test:nightly -- ${{ matrix.part }}
-  # As on a developer's machine that isn't Debian: testcontainers runs all servers.
-  testcontainers:
-    runs-on: ubuntu-latest
-    timeout-minutes: 20
-    env:
-      QUORUM_LOCK_SERVER_SOURCES: docker
-    steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-node@v4
-        with:
-          node-version: 20
-      - run: npm ci --no-audit --no-fund
-      - run: npm test
-      - run: npm run demo
   # An hour of search: all states of small worlds, then random ones, then real servers.
   search:
     runs-on: ubuntu-latest
