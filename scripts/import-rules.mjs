@@ -1,6 +1,6 @@
 /**
  * Who may import whom in src/, as a plugin for oxlint. `docs/internals/architecture.md` describes the
- * folders.
+ * layers.
  *
  * A pattern is a regular expression for a whole path, from src/ and without an extension. One that ends with
  * a slash matches everything in that folder.

@@ -17,8 +17,8 @@ const STEP_MS = 20;
 
 /** The end of each world, in the order of the page. */
 const PAGES = {
-  "internals/why-fencing": [/€20 is gone/, /^Rejected\. A has token 1/],
   "internals/redlock": [
+    /€20 is gone/,
     /^Rejected\. A has token 1/,
     /A and B both have the lock/,
     "nothing breaks",

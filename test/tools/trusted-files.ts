@@ -1,32 +1,208 @@
-/** Reads from `docs/internals/auditing.md` which source files are trusted. */
-import { readdirSync, readFileSync } from "node:fs";
+/**
+ * Which source files could give a lock two holders or repeat a token, and why the others can't. The tables of
+ * docs/internals/auditing.md are generated from these lists.
+ */
+import { readdirSync } from "node:fs";
+import { basename, dirname, extname } from "node:path/posix";
+
+/**
+ * For each folder of src/, the names of some files, without extensions. "*" stands for everything in and
+ * below the folder that isn't listed more precisely elsewhere.
+ */
+type Files = Readonly<Record<string, string>>;
 
 export const SRC = new URL("../../src/", import.meta.url);
-export const PAGE = readFileSync(new URL("../docs/internals/auditing.md", SRC), "utf8");
 /** Relative to src/. */
 export const FILES = readdirSync(SRC, { recursive: true, encoding: "utf8" }).filter((name) =>
   /\.(ts|lua)$/.test(name),
 );
 
-export function section(title: string): string {
-  return PAGE.split(/^## /m).find((text) => text.startsWith(title)) ?? "";
-}
+/** What every lock depends on, in reading order. */
+export const CORE: readonly { readonly files: Files; readonly duty: string }[] = [
+  {
+    files: {
+      "core/protocol":
+        "quorum time owner lock-record token tally validity deadlines extension metadata stamp assert",
+    },
+    duty: "Decide who wins, with which token and for how long, and when a server may vote.",
+  },
+  {
+    files: {
+      "core/store":
+        "store backend replies address session session-metadata metadata-reader records record-text next-or-rewrite held-locks batches lane batcher counted-batch",
+    },
+    duty: "Make every vote a durable compare-and-swap, conditional on the metadata record.",
+  },
+  {
+    files: { "core/options": "list locker limits keys" },
+    duty: "Derive the quorum, the clock bounds and the quarantine. Never give two lists the same id.",
+  },
+  {
+    files: {
+      "core/locker/vote": "attempt round extend replicated-lock release",
+      "core/locker/endpoint": "endpoint endpoint-set vote-report",
+    },
+    duty: "Read the clock before the first request, count each server once, and never release a lock that is in use.",
+  },
+  {
+    files: { "core/locker/servers": "servers survey", "core/locker/query": "query" },
+    duty: "Stop at another stamp or a duplicate server. Read all servers before stamping any.",
+  },
+  {
+    files: {
+      "core/locker/hold":
+        "held-leases held-lease lease-expiry lease-renewal lease-errors renewer run-under callback-scope",
+    },
+    duty: "Never revive a lease, abort its signal in time, and release it only after the callback has returned.",
+  },
+  {
+    files: { "core/locker/time": "system drain interruption", "core/runtime": "real-time" },
+    duty: "Count a suspend as elapsed time, make owners random, and pass a loss on to the callback.",
+  },
+  {
+    files: {
+      "core/api": "quorum-locker",
+      "core/locker/wait": "acquire",
+      "core/locker": "create-core short-hash",
+    },
+    duty: "Connect the parts above, and give each won attempt to one caller.",
+  },
+];
 
-/** Each link into src/ whose text is code: a function, a file, or a folder with a trailing slash. */
-export function linksIn(text: string): readonly { readonly name: string; readonly path: string }[] {
-  const links = [...text.matchAll(/\[`([^`]+)`\]\(\.\.\/\.\.\/src\/([^)]+)\)/g)];
-  return links.map(([, name = "", path = ""]) => ({ name, path }));
-}
+export const ADAPTERS: Files = { backends: "*" };
 
-const linksByTitle = new Map<string, ReturnType<typeof linksIn>>();
+export const GUARDS: Files = { guard: "*", "core/errors": "validate", "core/runtime": "leadership" };
 
-/** The length of the most specific path in a section that covers the file, or 0. */
-export function coverage(title: string, file: string): number {
-  const links = linksByTitle.get(title) ?? linksIn(section(title));
-  linksByTitle.set(title, links);
-  const covering = links.filter(({ path }) => `${file}/`.startsWith(`${path}/`));
-  return Math.max(0, ...covering.map(({ path }) => path.length));
+export const FEATURES: readonly { readonly name: string; readonly files: Files; readonly duty: string }[] = [
+  {
+    name: "`openLocker` and configuration",
+    files: { config: "*", "operator/cli": "common-options open-locker" },
+    duty: "Pass on the settings that you wrote, and never fall back to a local store.",
+  },
+  {
+    name: "other kinds of lock",
+    files: {
+      "core/recipes": "*",
+      "core/locker/wait": "local-queue",
+      "core/locker/time": "wait",
+      "core/locker/hold": "detached-lock",
+      "core/runtime": "async-context",
+    },
+    duty: "Build them from exclusive locks, and share a lease only where the kind allows that.",
+  },
+  {
+    name: "`change-servers`",
+    files: {
+      "core/admin": "change-servers long-locks list inspect",
+      "core/protocol": "list-change key-status",
+      "core/locker/query": "holders read-queue read-keys",
+      "operator/cli/commands": "change-servers",
+    },
+    duty: "Leave the old list no quorum, outlast its leases, and find every long lock that the change could free.",
+  },
+  {
+    name: "`init` and repairs",
+    files: {
+      "core/admin": "bootstrap repair check-health",
+      "core/api": "locker-admin",
+      "core/store": "requester",
+      "operator/cli/commands": "init release quarantine raise-token",
+      "operator/cli": "confirm",
+    },
+    duty: "Override a rule only as far as the operator has confirmed. Never send a forced release late or twice.",
+  },
+  {
+    name: "`quorum-lock run`",
+    files: { "operator/cli/run": "*", "operator/cli/commands": "run" },
+    duty: "Kill the command before its lease ends, even if quorum-lock itself is killed.",
+  },
+];
+
+export const UNTRUSTED: readonly { readonly name: string; readonly files: Files; readonly worst: string }[] =
+  [
+    {
+      name: "waiting, backoff and deadlines",
+      files: {
+        "core/locker/wait": "*",
+        "core/locker/time": "*",
+        "core/locker/vote": "straggler-wait",
+        "core/locker/query": "await-connections stored-settings",
+        "core/protocol": "backoff renewal-delay key-queue",
+      },
+      worst:
+        "Refuse a free key, or start or give up a request at the wrong time. The verdicts check the clock themselves.",
+    },
+    {
+      name: "hedging, health and load shedding",
+      files: {
+        "core/locker/vote": "fan-out orphan-check",
+        "core/locker/endpoint": "hedging health circuit-breaker lag-watch shed-writes",
+        "core/store": "limiter event-loop connectivity",
+      },
+      worst:
+        "Delay or drop requests. That only matters for a wrong list, or a data loss that no quarantine follows.",
+    },
+    {
+      name: "retries and exits",
+      files: {
+        "core/locker/endpoint": "retry-queue exit-delay",
+        "core/store": "backend-errors",
+        "core/runtime": "process-refs",
+      },
+      worst: "Repeat a release, which checks its owner, miss one, or let the process exit, as a crash would.",
+    },
+    {
+      name: "errors, events, metrics and `isLocked`",
+      files: {
+        "core/errors": "*",
+        "core/locker/report": "*",
+        "core/locker/status": "*",
+        "core/locker/query": "lock-read read-error",
+        "core/locker/vote": "outcome",
+        "core/locker/servers": "server-reports",
+        "core/locker/hold": "lease-reporter hold-warnings unawaited-work",
+        "core/locker/endpoint": "clock-watch",
+        "core/protocol": "lock-verdict wall-clocks",
+        "operator/diagnosis": "*",
+        integrations: "*",
+      },
+      worst: "Report something wrong. No lock depends on a report.",
+    },
+    {
+      name: "the rest of the API, the CLI and the dashboard",
+      files: {
+        "core/api": "*",
+        "core/admin": "admin inspect-lock",
+        "core/options": "calls call-kinds checks",
+        "core/locker/hold": "internals",
+        "operator/cli": "*",
+        "operator/dashboard": "*",
+      },
+      worst:
+        "Reject a valid call, or make one that you didn't ask for. They go through the trusted files, as your code does.",
+    },
+    {
+      name: "test helpers, types and entry points",
+      files: { testing: "*", ".": "index adapter", "core/admin": "index", "core/locker": "core lease parts" },
+      worst: "Nothing.",
+    },
+  ];
+
+const TRUSTED_LISTS = [...[...CORE, ...FEATURES].map(({ files }) => files), ADAPTERS, GUARDS];
+export const LISTS: readonly Files[] = [...TRUSTED_LISTS, ...UNTRUSTED.map(({ files }) => files)];
+
+/** The lists that name a file most precisely. There should be exactly one. */
+export function listsOf(file: string): readonly Files[] {
+  const name = basename(file, extname(file));
+  const naming = LISTS.filter((files) => files[dirname(file)]?.split(" ").includes(name));
+  if (naming.length > 0) return naming;
+
+  for (let folder = dirname(file); folder !== "."; folder = dirname(folder)) {
+    const covering = LISTS.filter((files) => files[folder] === "*");
+    if (covering.length > 0) return covering;
+  }
+  return [];
 }
 
 export const isTrusted = (file: string): boolean =>
-  coverage("Trusted files", file) > coverage("Why nothing else", file);
+  listsOf(file).some((files) => TRUSTED_LISTS.includes(files));

@@ -1,7 +1,6 @@
 /**
  * Checks the private or undocumented members of a driver before we depend on them. The peer ranges in
  * package.json stop at the next major version, but a minor release may change such a member too.
- * `docs/internals/connections.md` lists them all, including those that we can do without.
  */
 import { MissingPackageError } from "./errors.js";
 

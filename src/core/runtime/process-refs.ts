@@ -1,7 +1,7 @@
 /**
  * Decides whether this copy of the package keeps its process alive. Its sockets and background timers never
- * do, since they outlive the work that needs them. See "What keeps the process alive" in
- * docs/internals/connections.md.
+ * do, since they outlive the work that needs them. See "An idle locker lets its process exit" in
+ * docs/internals/decisions.md.
  */
 import { outsideCaller } from "./async-context.js";
 import type { Refs } from "../protocol/time.js";

@@ -132,11 +132,6 @@ describe("examples", () => {
       ...files,
     ]);
   });
-
-  test("of the fencing page refuse the stale write", async () => {
-    await project.write("example.mjs", blocks("docs/internals/why-fencing.md", ["js"])[0]?.code ?? "");
-    expect(await project.run(process.execPath, ["example.mjs"])).toBe("STALE_TOKEN 120\n");
-  });
 });
 
 const NAMES_ALL_PAGES = ["docs/package/examples.test.ts", "docs/user-pages.test.ts"];

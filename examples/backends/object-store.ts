@@ -1,6 +1,9 @@
 /**
- * An adapter for object stores with conditional writes (If-Match, If-None-Match), such as S3, written from
- * docs/internals/writing-an-adapter.md.
+ * An adapter for object stores with conditional writes (If-Match, If-None-Match), such as S3.
+ *
+ * It reports no `serverId`, so a bucket that is listed twice goes undetected. A lifecycle rule may delete the
+ * objects under `locks/` once they haven't been written for `tokenRetentionMs` plus your longest TTL. It must
+ * cover nothing else: deleting `meta` looks like a total data loss.
  */
 import { BackendError, type Backend } from "quorum-lock";
 import {
