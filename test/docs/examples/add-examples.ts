@@ -1,0 +1,24 @@
+import { readFileSync } from "node:fs";
+import { basename } from "node:path";
+import ts from "typescript-6";
+import { root, type Installed } from "../package/installed.js";
+
+/** A file of examples/, such as "recipes/webhook.sql". */
+export function readExample(file: string): string {
+  return readFileSync(`${root}examples/${file}`, "utf8");
+}
+
+/**
+ * Puts TypeScript examples into a project, so that Node can run them: "fencing/redis" becomes `redis.js`.
+ * This only removes the types, which `package/examples.test.ts` checks.
+ */
+export async function addExamples(
+  project: Installed,
+  names: readonly string[],
+  edit = (code: string) => code,
+): Promise<void> {
+  const options = { module: ts.ModuleKind.ES2022, target: ts.ScriptTarget.ES2022, experimentalDecorators: true };
+  await project.write("package.json", `{ "type": "module" }`);
+  for (const name of names)
+    await project.write(`${basename(name)}.js`, ts.transpile(edit(readExample(`${name}.ts`)), options));
+}
