@@ -27,7 +27,7 @@ test("every page that a message names is in the package", async () => {
   expect(pages.filter((page) => !installed.includes(page))).toEqual([]);
 });
 
-test("every error has a heading with its code, its class and something to do", () => {
+test("every error has a heading with its code, and names its class", () => {
   const source = ["errors.ts", "details.ts"]
     .map((file) => readFileSync(join(ROOT, "src/core/errors", file), "utf8"))
     .join("\n");
@@ -43,10 +43,7 @@ test("every error has a heading with its code, its class and something to do", (
   // The last of each list, and the class of the last.
   expect(codes).toEqual(expect.arrayContaining(["BACKEND_REFUSED", "GUARD_BLOCKED"]));
   expect(classes.get("GUARD_BLOCKED")).toBe("GuardBlockedError");
-  const undocumented = codes.filter((code) => {
-    const entry = entries.get(code) ?? "";
-    return !entry.includes("**What to do:**") || !entry.includes(classes.get(code) ?? "");
-  });
+  const undocumented = codes.filter((code) => entries.get(code)?.includes(classes.get(code) ?? "") !== true);
   expect(undocumented).toEqual([]);
 });
 

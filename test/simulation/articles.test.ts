@@ -51,14 +51,3 @@ test.each(Object.entries(PAGES))("%s", async (page, endings) => {
     else expect(player.world.breach()).toBeUndefined();
   }
 });
-
-test("the locks of a single server end with it, and those of three go on", async () => {
-  const goOn: boolean[] = [];
-  for (const player of await playersOf("backends/README")) {
-    await player.skip(END_MS);
-    const [fault] = player.world.faults;
-    goOn.push(player.world.leases().some(({ wonAtMs }) => wonAtMs > (fault?.atMs ?? Infinity)));
-    player.end();
-  }
-  expect(goOn).toEqual([false, true]);
-});

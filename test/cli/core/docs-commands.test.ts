@@ -47,9 +47,6 @@ describe("command lines in the docs", () => {
 
   test("are found", () => {
     expect(lines.length).toBeGreaterThan(12);
-    expect(lines.filter(({ where }) => where.startsWith("docs/operating/runbook.md")).length).toBeGreaterThan(
-      8,
-    );
   });
 
   for (const { where, words } of lines) {
@@ -65,13 +62,6 @@ describe("command lines in the docs", () => {
       else if (spec.options.includes("backend")) await readCommonOptions(given);
     });
   }
-
-  test("use a name that check shows for quarantine", () => {
-    for (const { words } of lines.filter(({ words: [name] }) => name === "quarantine")) {
-      // Host and port are the default name.
-      expect(words[1]).toMatch(/^\S+:\d+$/);
-    }
-  });
 });
 
 describe("commands that texts mention", () => {

@@ -2,12 +2,12 @@
  * Our table must not stop a subscriber, or lock the application out, unnoticed. For pg_dump, see
  * `../backups.test.ts`.
  */
-import { readFileSync } from "node:fs";
 import { expect } from "vitest";
 import { postgresLocksSchema } from "../../../src/backends/postgres.js";
 import { eventually } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { askPostgres, test as serversTest } from "../with-servers.js";
+import { readExample } from "../../docs/examples/add-examples.js";
 
 interface Finding {
   readonly level: string;
@@ -65,9 +65,9 @@ await describeWithServer("postgres", "an application whose migrations use anothe
     },
   );
 
-  test.concurrent("can lock after the migration on our page", async ({ started, lock }) => {
-    const page = readFileSync(new URL("../../../docs/backends/postgres.md", import.meta.url), "utf8");
-    const [, migration = ""] = /^## Create the table in a migration$.*?```sql(.*?)```/ms.exec(page) ?? [];
+  test.concurrent("can lock after the example migration", async ({ started, lock }) => {
+    const migration =
+      readExample("backends/postgres-table.sql") + readExample("backends/postgres-grants.sql");
     const [{ url }, { url: reference }] = await Promise.all([started(server), started(server)]);
     await askPostgres(url, `${ROLES}; ${MAY_CREATE_SCHEMAS}; SET ROLE migrator; ${migration}`);
     expect(await lock(as("app", url))).toEqual([]);

@@ -17,7 +17,11 @@ export async function addExamples(
   names: readonly string[],
   edit = (code: string) => code,
 ): Promise<void> {
-  const options = { module: ts.ModuleKind.ES2022, target: ts.ScriptTarget.ES2022, experimentalDecorators: true };
+  const options = {
+    module: ts.ModuleKind.ES2022,
+    target: ts.ScriptTarget.ES2022,
+    experimentalDecorators: true,
+  };
   await project.write("package.json", `{ "type": "module" }`);
   for (const name of names)
     await project.write(`${basename(name)}.js`, ts.transpile(edit(readExample(`${name}.ts`)), options));

@@ -1,41 +1,42 @@
-/**
- * The examples of docs/operating/dashboard.md, compiled and run against the published files. Only their port
- * is changed.
- */
+/** The examples that mount the dashboard, run against the published files. */
 import { spawn } from "node:child_process";
-import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { startHost } from "../../cli/running-dashboard.js";
 import { pageWith, send } from "../../tools/dashboard-client.js";
 import { freePort } from "../../tools/servers/free-port.js";
-import { install, root, type Installed } from "../package/installed.js";
+import { install, type Installed } from "../package/installed.js";
+import { addExamples } from "./add-examples.js";
 
-function example(title: string): string {
-  const [, section = ""] = readFileSync(`${root}docs/operating/dashboard.md`, "utf8").split(`## ${title}\n`);
-  return /```typescript\n([^]*?)```/.exec(section)?.[1] ?? expect.fail(`no example for ${title}`);
-}
-
-const LOGIN = `
-export async function userOf({ headers: { cookie } }: { headers: { cookie?: string } }) {
-  return cookie === undefined ? undefined : {  isOnCall: cookie === "alice" };
-}`;
+const SETUP = `
+import { openLocker } from "quorum-lock/config";
+const locker = await openLocker();
+const port = Number(process.env.PORT);
+const isOnCall = async (request) => request.headers.cookie === "alice";`;
 
 const PROGRAMS = {
-  http: example("node:http"),
-  express: example("Express"),
-  fastify: example("Fastify"),
+  http: `
+    import { createServer } from "node:http";
+    import { createDashboard } from "quorum-lock/dashboard";
+    createServer(createDashboard(locker, { authorize: isOnCall })).listen(port, "127.0.0.1");`,
+  express: `
+    import express from "express";
+    import { mountDashboard } from "./dashboard-express.js";
+    const app = express();
+    mountDashboard(app, locker, isOnCall);
+    app.listen(port, "127.0.0.1");`,
+  fastify: `
+    import Fastify from "fastify";
+    import { mountDashboard } from "./dashboard-fastify.js";
+    const app = Fastify();
+    await mountDashboard(app, locker, isOnCall);
+    await app.listen({ port, host: "127.0.0.1" });`,
 };
 
 let project: Installed;
 beforeAll(async () => {
-  project = await install(["@types/node", "@types/express", "express", "fastify", "libsql"]);
-  await project.write("package.json", '{ "type": "module" }');
-  await project.write("login.ts", LOGIN);
-  for (const [name, code] of Object.entries(PROGRAMS)) {
-    await project.write(`${name}.ts`, code.replace("3000", "Number(process.env.PORT)"));
-  }
-  const flags = "--module nodenext --target es2023 --strict --skipLibCheck --types node";
-  await project.tsc([...flags.split(" "), ...Object.keys(PROGRAMS).map((name) => `${name}.ts`)]);
+  project = await install(["express", "fastify", "libsql"]);
+  await addExamples(project, ["operating/dashboard-express", "operating/dashboard-fastify"]);
+  for (const [name, code] of Object.entries(PROGRAMS)) await project.write(`${name}.js`, SETUP + code);
 });
 afterAll(() => project.remove());
 

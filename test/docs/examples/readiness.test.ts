@@ -1,21 +1,14 @@
-/**
- * The readiness endpoint of docs/operating/monitoring.md, in a process that has no logger and takes no locks.
- */
+/** The example of a readiness endpoint, in a process that has no logger and takes no locks. */
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
-import { compileFunction } from "node:vm";
-import { expect } from "vitest";
+import { expect, vi } from "vitest";
+import { sendReadiness } from "../../../examples/operating/readiness.js";
 import { openLocker } from "../../../src/config/index.js";
 import { captureWarnings } from "../../tools/capture-warnings.js";
 import { initServers } from "../../tools/init-servers.js";
 import { eventually, test } from "../../tools/kit.js";
 import { describeWithAllServers } from "../../tools/servers/needs.js";
-import { root } from "../package/installed.js";
-
-const page = readFileSync(`${root}docs/operating/monitoring.md`, "utf8");
-const [, recipe = ""] = /^## Readiness$.*?^```javascript\n(.*?)^```$/ms.exec(page) ?? [];
 
 await describeWithAllServers(["redis-7"], "the readiness endpoint", () => {
   test("follows the quorum through a full and a dead server", async ({ server, after }) => {
@@ -27,11 +20,9 @@ await describeWithAllServers(["redis-7"], "the readiness endpoint", () => {
     const warnings = captureWarnings(/^(BACKEND_NOT_VOTING|QUORUM_LOST)/);
     const locker = await openLocker({ backends });
     after(() => locker.close());
-    const log: string[] = [];
-    const getReadiness = compileFunction(`return ${recipe}`, ["locker", "logger"])(locker, {
-      warn: (line: string) => log.push(line),
-    });
-    const http = createServer(getReadiness).listen(0, "127.0.0.1");
+    const log = vi.spyOn(console, "warn").mockReturnValue();
+    after(() => log.mockRestore());
+    const http = createServer((_, response) => sendReadiness(locker, response)).listen(0, "127.0.0.1");
     after(() => http.close());
     await once(http, "listening");
     const probe = async (): Promise<string> => {
@@ -47,7 +38,7 @@ await describeWithAllServers(["redis-7"], "the readiness endpoint", () => {
 
     await dead.kill();
     await eventually("unready", async () => (await probe()) === "503 not ready");
-    expect(log[0]).toContain("it is out of memory");
+    expect(log.mock.calls[0]?.[0]).toContain("it is out of memory");
 
     await full.cli("CONFIG", "SET", "maxmemory", 0);
     await eventually("ready again", async () => (await probe()) === "200 ready");

@@ -1,6 +1,5 @@
 /** Staging and production share a server, follow our advice, and must both run their job. */
 import { execFile } from "node:child_process";
-import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { createPool } from "mysql2/promise";
@@ -10,11 +9,9 @@ import { describeWithServer } from "../../tools/servers/needs.js";
 import { startServer } from "../../tools/servers/start-server.js";
 import { root } from "../package/installed.js";
 
-const pageOf = (name: string): string => readFileSync(join(root, `docs/${name}.md`), "utf8");
-
 const ADVICE = {
-  "its page": async (url: URL) => tableIn(pageOf("backends/mysql")).replace("app", url.pathname.slice(1)),
-  async check(url: URL) {
+  "a database of its own": async (url: URL) => `?table=quorum_lock_${url.pathname.slice(1)}.quorum_lock`,
+  async "the table that check suggests"(url: URL) {
     const report = cli(`check --json --backend ${url.href}`);
     if (url.pathname === "/staging") return tableIn(await report);
     // Staging's table now exists, so this URL is refused until it names a table.
@@ -27,7 +24,7 @@ const ADVICE = {
 };
 
 await describeWithServer("mariadb", "two environments", () => {
-  test.each(Object.entries(ADVICE))("each run the job with the table that %s suggests", async (_, advise) => {
+  test.each(Object.entries(ADVICE))("each run the job with %s", async (_, advise) => {
     const server = await startServer("mariadb");
     onTestFinished(() => server.stop());
     const pool = createPool(server.url);
@@ -42,21 +39,20 @@ await describeWithServer("mariadb", "two environments", () => {
   });
 });
 
-for (const [name, product] of [
-  ["redis-7", "Redis"],
-  ["etcd-3.5", "etcd"],
-  ["consul", "Consul"],
-  ["zookeeper", "ZooKeeper"],
-  ["memcached-1.6.38", "memcached"],
-  ["mongodb-8", "MongoDB"],
+for (const [name, suffix] of [
+  ["redis-7", "?prefix=staging"],
+  ["etcd-3.5", "?prefix=staging"],
+  ["consul", "?prefix=staging"],
+  ["zookeeper", "?prefix=staging"],
+  ["memcached-1.6.38", "?prefix=staging"],
+  ["mongodb-8", "?database=quorum_lock_staging"],
 ] as const) {
   await describeWithServer(name, "two environments", () => {
-    test("each run the job if staging has the documented URL", async () => {
+    test("each run the job if staging has its own prefix or database", async () => {
       const server = await startServer(name);
       onTestFinished(() => server.stop());
       const staging = new URL(server.url);
-      staging.search =
-        new RegExp(`^\\|.*${product}.*\`(\\?.*)\``, "m").exec(pageOf("operating/production"))?.[1] ?? "";
+      staging.search = suffix;
       await Promise.all([initServers([staging.href]), initServers([server])]);
       expect([await pay(staging.href), await pay(server.url)]).toEqual(["paid\n", "paid\n"]);
     });

@@ -1,13 +1,12 @@
-/** The settings in docs/operating/production.md keep ORMs from dropping our tables. */
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
+/** The settings in examples/operating/orm-settings.ts keep ORMs from dropping our tables. */
 import knex from "knex";
 import { expect, onTestFinished, test } from "vitest";
+import { drizzle, mikroOrm } from "../../../examples/operating/orm-settings.js";
 import { mysqlMarksSchema } from "../../../src/guard/mysql.js";
 import { postgresMarksSchema } from "../../../src/guard/postgres.js";
 import { describeWithServers } from "../../tools/servers/needs.js";
 import { startServer } from "../../tools/servers/start-server.js";
-import { MAX_NPM_INSTALL_MS, npmInstall, root, type Installed } from "../package/installed.js";
+import { MAX_NPM_INSTALL_MS, npmInstall, type Installed } from "../package/installed.js";
 
 const POSTGRES = { dialect: "postgresql", core: "pg", client: "pg", marks: postgresMarksSchema() };
 const MYSQL = { dialect: "mysql", core: "mysql", client: "mysql2", marks: mysqlMarksSchema() };
@@ -57,7 +56,7 @@ async function drizzlePush(project: Installed, { dialect, core, url }: Database)
   );
   await project.write(
     "drizzle.config.ts",
-    `export default { dialect: "${dialect}", schema: "schema.ts", dbCredentials: { url: "${url}" }, ${settingOf("Drizzle")} };`,
+    `export default { dialect: "${dialect}", schema: "schema.ts", dbCredentials: { url: "${url}" }, ...${JSON.stringify(drizzle)} };`,
   );
   await project.run("node_modules/.bin/drizzle-kit", ["push", "--force"]);
 }
@@ -67,14 +66,9 @@ async function mikroUpdate(project: Installed, { dialect, url }: Database): Prom
     "update.mjs",
     `import { EntitySchema, MikroORM } from "@mikro-orm/${dialect}";
     const entities = [new EntitySchema({ name: "Customer", properties: { id: { type: "number", primary: true } } })];
-    const orm = await MikroORM.init({ clientUrl: "${url}", entities, ${settingOf("MikroORM")} });
+    const orm = await MikroORM.init({ clientUrl: "${url}", entities, ...${JSON.stringify(mikroOrm)} });
     await orm.schema.updateSchema();
     await orm.close();`,
   );
   await project.run(process.execPath, ["update.mjs"]);
-}
-
-function settingOf(orm: string): string {
-  const page = readFileSync(join(root, "docs/operating/production.md"), "utf8");
-  return new RegExp(`^\\| ${orm} +\\| \`(.*)\``, "m").exec(page)?.[1] ?? "";
 }

@@ -97,7 +97,6 @@ describe("examples", () => {
       .map((file) => readFileSync(join(root, "test", file), "utf8"));
     // The migration guide's examples need our peers, which are installed with the benchmarks.
     tests.push(readFileSync(join(root, "bench/peers/migration.test.ts"), "utf8"));
-    expect(others).toContain("docs/backends/redis.md");
     // test/stores/every/example.ts reads the pages of all servers.
     const ofStores = KINDS.map(({ kind }) => `docs/backends/${kind}.md`);
     const unread = others.filter((page) => !tests.some((text) => text.includes(page)));

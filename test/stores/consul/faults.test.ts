@@ -12,8 +12,8 @@ import { certificate } from "../../tools/servers/certificates.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { pendingWrites } from "../every/pending-writes.js";
 import { ask, backendOn, test } from "./kit.js";
+import { readExample } from "../../docs/examples/add-examples.js";
 
-const PAGE = new URL("../../../docs/backends/consul.md", import.meta.url);
 const MASTER = "11111111-2222-3333-4444-555555555555";
 /** Requests without a token are the master's, so that the test server can be asked whether it is ready. */
 const ACL = `acl { enabled = true default_policy = "deny" tokens { master = "${MASTER}" default = "${MASTER}" } }`;
@@ -45,8 +45,8 @@ await describeWithServer("consul", "what Consul refuses", () => {
     );
     expect(denied.effect).toBe("none");
 
-    // The rule of docs/backends/consul.md for another prefix, which leaves the server without a name.
-    const [, rule = ""] = /^```hcl\n([\s\S]*?)^```$/m.exec(readFileSync(PAGE, "utf8")) ?? [];
+    // The documented rule for another prefix, which leaves the server without a name.
+    const rule = readExample("backends/consul-policy.hcl");
     expect(rule).toContain('"quorum-lock/"');
     const least = await tokenFor(server, rule.replace("quorum-lock/", "locks/"));
     const narrow = session(backendOn(server, { token: least, prefix: "locks" }));

@@ -124,7 +124,7 @@ interface Login {
 /** These have the format that Consul requires for a token. */
 export const PASSWORDS = ["aaaaaaaa-1111-2222-3333-444444444444", "bbbbbbbb-1111-2222-3333-444444444444"];
 
-/** The first example on the adapter's page. */
+/** The adapter's example in examples/backends/. */
 interface Example {
   /** Its imports beside this package. */
   readonly packages: readonly string[];
@@ -133,7 +133,7 @@ interface Example {
   readonly servers: number;
   /** Default: `127.0.0.1:PORT`. */
   readonly addressOf?: (server: Running) => string;
-  /** Creates a user with the permissions that the page lists, and returns that user's address. */
+  /** Creates a user with the documented permissions, and returns that user's address. */
   readonly leastRights?: (server: Running, statement: string) => Promise<string>;
 }
 

@@ -31,12 +31,18 @@ async function startFolder(): Promise<Running> {
 export const stores: readonly Store[] = (["normal", "full"] as const).map((synchronous) => ({
   variant: `synchronous ${synchronous}`,
   ...(synchronous === "normal" && { runs: "day" as const }),
-  lists: synchronous === "normal" ? ["conformance", "recipes", "deployment"] : ["conformance"],
+  lists: synchronous === "normal" ? ["conformance", "recipes", "example", "deployment"] : ["conformance"],
   start: startFolder,
   connect({ dir, place }, after) {
     const client = new Database(join(dir, `${place}.db`));
     after(() => client.close());
     return sqlite(client, { synchronous });
+  },
+  example: {
+    packages: ["libsql"],
+    addresses: /locks\.db/g,
+    servers: 1,
+    addressOf: ({ dir }) => join(dir, "locks.db"),
   },
   fromUrl(url, after) {
     const client = new Database(url.replace("sqlite:", ""));

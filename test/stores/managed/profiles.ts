@@ -11,16 +11,15 @@ import { startMysql, startPostgres } from "../../tools/servers/start-sql.js";
 import { startTcpProxy } from "../../tools/servers/tcp-proxy.js";
 
 interface Imitation {
-  /** In the form that "Choosing backends" gives for the service. */
+  /** In the form that the docs give for the service. */
   readonly url: string;
-  /** The settings that "Choosing backends" asks for. */
+  /** The settings that the docs ask for. */
   readonly env?: Readonly<Record<string, string>>;
   /** Suspends a serverless database. The next connection wakes it. */
   readonly sleep?: () => Promise<void>;
 }
 
 export interface Profile {
-  /** As in the table of "Choosing backends". */
   readonly service: string;
   /** `check` can't read a setting that locks depend on, so it must not call the server healthy. */
   readonly hidesSettings?: true;

@@ -2,13 +2,13 @@
  * Every fault between a client and a real server causes a timely error with a code, the backend's name and
  * the cause.
  */
-import { readFileSync } from "node:fs";
 import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
 import { expect } from "vitest";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { acquire, eventually, expectFault, grant, test } from "../../tools/kit.js";
 import { describeMinimalAcl, describeRefusals, LEAST, QUEUE } from "./faults.cases.js";
+import { readExample } from "../../docs/examples/add-examples.js";
 
 await describeRefusals("redis-7");
 
@@ -29,11 +29,10 @@ await describeWithServer("redis-7", "a refusal", () => {
   });
 });
 
-test("the page lists these permissions", () => {
-  const page = readFileSync(new URL("../../../docs/backends/redis.md", import.meta.url), "utf8");
-  const [, permissions = ""] = /^user locks (.*)$/m.exec(page) ?? [];
+test("the documented ACL has exactly these permissions", () => {
+  const permissions = readExample("backends/redis-acl.txt").trim();
   expect(permissions.split(" ").sort()).toEqual(
-    `${LEAST} ${QUEUE}`.replace("secret", "PASSWORD").split(" ").sort(),
+    `user locks ${LEAST} ${QUEUE}`.replace("secret", "PASSWORD").split(" ").sort(),
   );
 });
 

@@ -1,14 +1,12 @@
-/**
- * What docs/backends/memcached.md and docs/operating/production.md tell the operator of memcached servers.
- */
+/** memcached with the documented flags holds as many keys as the storage benchmark has measured. */
 import { randomUUID } from "node:crypto";
-import { readFileSync } from "node:fs";
 import { expect, onTestFinished, test } from "vitest";
+import benchmarks from "../../../../bench/results.json" with { type: "json" };
 import { openLocker } from "../../../../src/config/index.js";
 import type { Locker } from "../../../../src/index.js";
-import { root } from "../../../docs/package/installed.js";
 import { describeWithServer } from "../../../tools/servers/needs.js";
 import { startMemcached } from "../../../tools/servers/start-memcached.js";
+import { readExample } from "../../../docs/examples/add-examples.js";
 
 const NAME = "memcached-1.6.38";
 const AT_ONCE = 200;
@@ -33,11 +31,10 @@ async function storageLevel(locker: Locker): Promise<string | undefined> {
 
 await describeWithServer(NAME, "memcached with the documented settings", () => {
   test("holds as many keys as the checklist says, and is a problem before it is full", async () => {
-    const page = readFileSync(`${root}docs/backends/memcached.md`, "utf8");
-    const [, args = ""] = /^memcached (-.*)$/m.exec(page) ?? [];
-    const checklist = readFileSync(`${root}docs/operating/production.md`, "utf8");
-    const promised = (MEMORY_MIB * 2 ** 20) / Number(/^\| memcached +\| (\d+)/m.exec(checklist)?.[1]);
-    const locker = await start([...args.split(" "), "-m", String(MEMORY_MIB)]);
+    const [, ...args] = readExample("backends/memcached.sh").trim().split(" ");
+    const [, bytesPerLock] = benchmarks.storage.rows.find(([server]) => server === "memcached") ?? [];
+    const promised = (MEMORY_MIB * 2 ** 20) / Number(bytesPerLock);
+    const locker = await start([...args, "-m", String(MEMORY_MIB)]);
 
     let keys = 0;
     const levels = new Set<string | undefined>();

@@ -1,0 +1,1 @@
+key_prefix "quorum-lock/" { policy = "write" }

@@ -1,0 +1,1 @@
+memcached -M -F -m 512

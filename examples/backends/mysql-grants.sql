@@ -1,0 +1,1 @@
+GRANT CREATE, SELECT, INSERT, UPDATE, DELETE ON app.quorum_lock TO app;
