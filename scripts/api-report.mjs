@@ -1,7 +1,7 @@
 /**
- * Writes the public API of the built package to test/docs/types/api-report.md, without comments. With `--check`, it
- * fails if that file is out of date. So every change to the API shows up in a diff, even one to a type that
- * is only used indirectly.
+ * Writes the public API of the built package to test/docs/types/api-report.md, without comments. With
+ * `--check`, it fails if that file is out of date. So every change to the API shows up in a diff, even one to
+ * a type that is only used indirectly.
  */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";

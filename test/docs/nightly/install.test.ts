@@ -31,7 +31,7 @@ test.each([
 test("a pack that fails leaves package.json as it was", async () => {
   const { clone, shell } = await newcomer();
   const before = await shell(`cat ${clone}/package.json`);
-  await expect(shell(`npm pack --pack-destination missing/folder ${clone}`)).rejects.toThrow();
+  await expect(shell(`npm pack --pack-destination missing/folder ${clone}`)).rejects.toThrow("ENOENT");
 
   expect(await shell(`cat ${clone}/package.json`)).toBe(before);
 });

@@ -9,5 +9,6 @@ export async function stderrLogger(level: LogLevel): Promise<Logger> {
   const { pino } = await import("pino");
   // This destination is synchronous, so the last lines are out before the process exits, and they stay in
   // order with the command's own messages.
-  return pino<never>({ level }, { write: writeStderr });
+  const logger: Logger = pino({ level }, { write: writeStderr });
+  return logger;
 }
