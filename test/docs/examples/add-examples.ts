@@ -8,21 +8,22 @@ export function readExample(file: string): string {
   return readFileSync(`${root}examples/${file}`, "utf8");
 }
 
-/**
- * Puts TypeScript examples into a project, so that Node can run them: "fencing/redis" becomes `redis.js`.
- * This only removes the types, which `package/examples.test.ts` checks.
- */
+/** The types are checked by `package/examples.test.ts`. */
+export function withoutTypes(code: string): string {
+  return ts.transpile(code, {
+    module: ts.ModuleKind.ES2022,
+    target: ts.ScriptTarget.ES2022,
+    experimentalDecorators: true,
+  });
+}
+
+/** Puts TypeScript examples into a project, so that Node can run them: "fencing/redis" becomes `redis.js`. */
 export async function addExamples(
   project: Installed,
   names: readonly string[],
   edit = (code: string) => code,
 ): Promise<void> {
-  const options = {
-    module: ts.ModuleKind.ES2022,
-    target: ts.ScriptTarget.ES2022,
-    experimentalDecorators: true,
-  };
   await project.write("package.json", `{ "type": "module" }`);
   for (const name of names)
-    await project.write(`${basename(name)}.js`, ts.transpile(edit(readExample(`${name}.ts`)), options));
+    await project.write(`${basename(name)}.js`, withoutTypes(edit(readExample(`${name}.ts`))));
 }

@@ -1,27 +1,16 @@
-/**
- * The examples of docs/locking/fencing.md for the first steps, Redis, HTTP and a column. `nightly/` has the
- * others.
- */
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
+/** The examples of fencing for PostgreSQL, Redis, HTTP and a column. `nightly/` has the others. */
 import pg from "pg";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { install, root, type Installed } from "../../docs/package/installed.js";
+import { addExamples, readExample } from "../../docs/examples/add-examples.js";
+import { install, type Installed } from "../../docs/package/installed.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { startRedis } from "../../tools/servers/redis-server.js";
 import { startPostgres } from "../../tools/servers/start-sql.js";
 
-/** The blocks under a heading of the page. */
-function blocksOf(heading: string): readonly string[] {
-  const page = readFileSync(join(root, "docs/locking/fencing.md"), "utf8");
-  const section = page.split(/^## /m).find((text) => text.startsWith(`${heading}\n`)) ?? "";
-  return [...section.matchAll(/^```\w+\n([\s\S]*?)^```$/gm)].map(([, code = ""]) => code);
-}
-
 /** A newer holder reads, and then an older one writes. */
 const LEASES = `
-const newer = { key: "7", token: 20 };
-const older = { key: "7", token: 10 };
+const newer = { key: "account:7", token: 20 };
+const older = { key: "account:7", token: 10 };
 `;
 
 const OPEN_GUARD = `
@@ -32,60 +21,58 @@ const kv = redisGuard(client);
 `;
 
 const REDIS = `
-import { deposit } from "./redis.mjs";
+import { deposit } from "./redis.js";
 ${OPEN_GUARD}${LEASES}
 await deposit(kv, older, 100);
 // The example adds the amount between its read and its write, which is when the older holder wakes up.
 let late;
 const amount = { valueOf: () => ((late = deposit(kv, older, 1).catch(({ code }) => code)), 20) };
 await deposit(kv, newer, amount);
-console.log(await late, await client.get("{7}:balance"));
+console.log(await late, await client.get("{account:7}:balance"));
 client.disconnect();
 `;
 
 const HTTP = `
-import { getBalance, setBalance } from "./client.mjs";
-import { createBank } from "./server.mjs";
+import { send } from "./http-client.js";
+import { createBank } from "./http-server.js";
 ${OPEN_GUARD}${LEASES}
-await client.set("{7}:balance", 100);
+await client.set("{account:7}:balance", 100);
 const server = createBank({
   ...kv,
   async set(lease, key, balance) {
     // A newer holder takes over just before the write.
-    if (balance === "3") await kv.fenceReads({ key: "7", token: 30 });
+    if (balance === "3") await kv.fenceReads({ key: "account:7", token: 30 });
     await kv.set(lease, key, balance);
   },
 });
 await new Promise((resolve) => server.listen(0, "127.0.0.1", resolve));
-globalThis.address = "http://127.0.0.1:" + server.address().port;
-const outcomes = [await getBalance(newer)];
-for (const [lease, balance] of [[older, 1], [newer, 2], [newer, 3]]) {
-  outcomes.push(await setBalance(lease, balance).then(() => "ok", ({ message }) => message.slice(-3)));
+const url = "http://127.0.0.1:" + server.address().port + "/accounts/7";
+const outcomes = [await send(newer, "GET", url)];
+const forAnotherKey = { key: "account:8", token: 40 };
+for (const [lease, balance] of [[older, "1"], [newer, "2"], [newer, "3"], [forAnotherKey, "4"]]) {
+  outcomes.push(await send(lease, "PUT", url, balance).then(() => "ok", ({ message }) => message.slice(-3)));
 }
-console.log(outcomes.join(), await client.get("{7}:balance"));
+console.log(outcomes.join(), await client.get("{account:7}:balance"));
 server.close();
 client.disconnect();
 `;
 
 let project: Installed;
 beforeAll(async () => {
-  project = await install(["typescript", "@types/node", "undici-types", "ioredis", "pg"]);
-  const [client = "", server = ""] = blocksOf("Over HTTP");
-  const files = {
-    "redis.mts": blocksOf("Redis and Valkey")[0] ?? "",
-    "client.mts": client.replace("https://bank.example", "${Reflect.get(globalThis, 'address')}"),
-    "server.mts": server,
-  };
-  for (const [file, code] of Object.entries(files)) await project.write(file, code);
-  const options = "--module nodenext --target es2023 --strict --skipLibCheck --types node";
-  await project.tsc([...options.split(" "), ...Object.keys(files)]);
+  project = await install(["ioredis", "pg"]);
+  await addExamples(project, [
+    "fencing/postgres",
+    "fencing/redis",
+    "fencing/http-client",
+    "fencing/http-server",
+  ]);
 });
 afterAll(() => project?.remove());
 
 await describeWithServer("redis-7", "the examples on Redis", () => {
   test.for([
     ["a deposit", REDIS, "STALE_TOKEN 120\n"],
-    ["the HTTP server, also when a newer one writes after the check", HTTP, "100,412,ok,412 2\n"],
+    ["the HTTP server, also when a newer one writes after the check", HTTP, "100,412,ok,412,400 2\n"],
   ])("refuse the older holder: %s", async ([, program = "", expected], { onTestFinished }) => {
     const server = await startRedis();
     onTestFinished(() => server.stop());
@@ -102,9 +89,8 @@ await describeWithServer("postgres", "the example for a column", () => {
       await client.connect();
       await client.query("CREATE TABLE accounts (id text PRIMARY KEY, balance bigint)");
       await client.query("INSERT INTO accounts VALUES ('7', 0)");
-      const [alter = "", ...steps] = blocksOf("Any other SQL database");
+      const [alter = "", read = "", write = ""] = readExample("fencing/column.sql").split("-- #endregion");
       await client.query(alter);
-      const [read, write] = [steps.slice(0, -1).join(""), steps.at(-1) ?? ""];
       const run = (sql: string, token: number): Promise<pg.QueryResult> =>
         client.query(
           sql.replaceAll(":token", String(token)).replaceAll(":id", "'7'").replace(":balance", "1"),
@@ -121,19 +107,17 @@ await describeWithServer("postgres", "the example for a column", () => {
   });
 });
 
-await describeWithServer("postgres", "the steps at the top of the page", () => {
-  test("add up concurrent deposits, and reject a stale holder", async ({ onTestFinished }) => {
+await describeWithServer("postgres", "the example for PostgreSQL", () => {
+  test("adds up concurrent deposits, and rejects a stale holder", async ({ onTestFinished }) => {
     const server = await startPostgres();
     onTestFinished(() => server.stop());
     const client = new pg.Client(server.url);
     await client.connect();
     onTestFinished(() => client.end());
-    const [program = ""] = blocksOf("Step by step");
     await client.query("CREATE TABLE accounts (id int PRIMARY KEY, balance bigint)");
     await client.query("INSERT INTO accounts VALUES (7, 100)");
-    await project.write("steps.mjs", program);
     const env = { DATABASE_URL: server.url, QUORUM_LOCK_BACKENDS: server.url };
-    const deposit = (): Promise<string> => project.run(process.execPath, ["steps.mjs"], env);
+    const deposit = (): Promise<string> => project.run(process.execPath, ["postgres.js"], env);
 
     expect((await Promise.all([deposit(), deposit()])).sort()).toEqual(["120\n", "140\n"]);
     await client.query("UPDATE quorum_lock_marks SET token = token + 1e12");

@@ -1,24 +1,23 @@
 /**
- * Deposits with a recipe of docs/locking/fencing.md, and freezes on the way, until the test sends SIGCONT.
+ * Deposits with a recipe of examples/fencing/, and freezes on the way, until the test sends SIGCONT.
  * Runs in a project that has the recipes: `node frozen-holder.mjs RECIPE URL AMOUNT
  * before-read|before-write|never`.
  */
 import { writeSync } from "node:fs";
 import { openLocker } from "quorum-lock/config";
-import { mongodbGuard } from "quorum-lock/guard/mongodb";
 import { redisGuard } from "quorum-lock/guard/redis";
 
 const [recipe, url, amount, freezesAt] = process.argv.slice(2);
 
 /** Each returns the arguments of `deposit` that come before the lease. */
 const OPENED = {
-  async postgres() {
+  async "postgres-js"() {
     const { default: postgres } = await import("postgres");
     return [postgres(url)];
   },
   async mongodb() {
     const { MongoClient } = await import("mongodb");
-    return [mongodbGuard(new MongoClient(url).db("test").collection("accounts"))];
+    return [new MongoClient(url).db("test").collection("accounts")];
   },
   async mongoose() {
     const { default: mongoose } = await import("mongoose");
@@ -51,15 +50,16 @@ function reach(place) {
   process.kill(process.pid, "SIGSTOP");
 }
 
-const { deposit } = await import(`./${recipe}.mjs`);
+const { deposit } = await import(`./${recipe}.js`);
 const clients = await OPENED[recipe]();
 const locker = await openLocker();
-const lease = await locker.acquire("7", { ttlMs: 1_000, keepAlive: false });
+const lease = await locker.acquire("account:7", { ttlMs: 1_000, keepAlive: false });
 
 reach("before-read");
 // Every recipe adds the amount to the balance between its read and its write.
 const trap = { valueOf: () => (reach("before-write"), Number(amount)) };
-const outcome = await deposit(...clients, lease, trap).then(
+const id = recipe === "files" ? [] : [7];
+const outcome = await deposit(...clients, lease, ...id, trap).then(
   () => "written",
   (error) => error.code ?? error.message,
 );

@@ -1,5 +1,5 @@
 /**
- * Runs each `deposit` of docs/locking/fencing.md in processes that freeze until they have lost their lock.
+ * Runs each `deposit` of examples/fencing/ in processes that freeze until they have lost their lock.
  */
 import { spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
@@ -12,14 +12,15 @@ import postgres from "postgres";
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from "vitest";
 import type { ServerName } from "../../../../scripts/servers.mjs";
 import { postgresMarksSchema } from "../../../../src/guard/postgres.js";
-import { install, root, type Installed } from "../../../docs/package/installed.js";
+import { addExamples } from "../../../docs/examples/add-examples.js";
+import { install, type Installed } from "../../../docs/package/installed.js";
 import { initServers } from "../../../tools/init-servers.js";
 import { eventually } from "../../../tools/kit.js";
 import { describeWithAllServers } from "../../../tools/servers/needs.js";
 import { clientOf } from "../../../tools/servers/start-dynamodb.js";
 import { startServer, type RunningServer } from "../../../tools/servers/start-server.js";
 
-/** The account "7", as an administrator sees it. */
+/** The account 7, as an administrator sees it. */
 interface Account {
   /** Leaves it with a balance of 100 and no token, like data from before the first lock. */
   reset(): Promise<unknown>;
@@ -30,34 +31,28 @@ interface Account {
 }
 
 interface Recipe {
-  readonly heading: string;
-  /** Its position among the blocks under that heading. Default 0. */
-  readonly block?: number;
   readonly server: ServerName;
   readonly open: (server: RunningServer) => Account | Promise<Account>;
 }
 
 const RECIPES: Readonly<Record<string, Recipe>> = {
-  postgres: { heading: "PostgreSQL with postgres.js", server: "postgres", open: inPostgres },
-  mongodb: { heading: "MongoDB", server: "mongodb-8", open: inMongodb },
-  mongoose: { heading: "MongoDB", block: 1, server: "mongodb-7", open: inMongodb },
-  etcd: { heading: "etcd", server: "etcd-3.5", open: inEtcd },
-  dynamodb: { heading: "DynamoDB", server: "dynamodb", open: inDynamodb },
-  files: { heading: "Files and objects", server: "redis-7", open: inFiles },
+  "postgres-js": { server: "postgres", open: inPostgres },
+  mongodb: { server: "mongodb-8", open: inMongodb },
+  mongoose: { server: "mongodb-7", open: inMongodb },
+  etcd: { server: "etcd-3.5", open: inEtcd },
+  dynamodb: { server: "dynamodb", open: inDynamodb },
+  files: { server: "redis-7", open: inFiles },
 };
 
-const PACKAGES = "@types/node undici-types postgres mongodb mongoose etcd3 @aws-sdk/client-dynamodb ioredis";
+const PACKAGES = "postgres mongodb mongoose etcd3 @aws-sdk/client-dynamodb ioredis";
 
 let project: Installed;
 beforeAll(async () => {
   project = await install(PACKAGES.split(" "));
-  const page = readFileSync(join(root, "docs/locking/fencing.md"), "utf8");
-  for (const [name, { heading, block = 0 }] of Object.entries(RECIPES)) {
-    const [, section = ""] = page.split(`\n## ${heading}\n`);
-    await project.write(`${name}.mts`, [...section.matchAll(/^```ts\n(.*?)^```$/gms)][block]?.[1] ?? "");
-  }
-  const options = "--module nodenext --target es2023 --strict --skipLibCheck --types node";
-  await project.tsc([...options.split(" "), ...Object.keys(RECIPES).map((name) => `${name}.mts`)]);
+  await addExamples(
+    project,
+    Object.keys(RECIPES).map((name) => `fencing/${name}`),
+  );
   await project.write("holder.mjs", readFileSync(new URL("frozen-holder.mjs", import.meta.url), "utf8"));
 });
 afterAll(() => project?.remove());
@@ -114,7 +109,7 @@ for (const [name, recipe] of Object.entries(RECIPES)) {
       expect(Number(await account.balance())).toBe(121);
     });
 
-    if (name === "postgres") {
+    if (name === "postgres-js") {
       test("blocks the next holder while one is frozen inside its transaction", async () => {
         const wakeOlder = await freeze(10, "before-write");
         expect(await deposit(20)).toBe("GUARD_BLOCKED");
@@ -133,7 +128,7 @@ for (const [name, recipe] of Object.entries(RECIPES)) {
     test("tells a missing account from a stale token", async ({ skip }) => {
       skip(account.remove === undefined, "the recipe has no such error");
       await account.remove?.();
-      expect(await deposit(1)).toBe("no such account");
+      expect(await deposit(1)).toBe("unknown account");
     });
   });
 }
@@ -141,9 +136,9 @@ for (const [name, recipe] of Object.entries(RECIPES)) {
 async function inPostgres({ url }: RunningServer): Promise<Account> {
   const sql = postgres(url);
   await sql.unsafe(postgresMarksSchema());
-  await sql`CREATE TABLE accounts (id text PRIMARY KEY, balance bigint)`;
+  await sql`CREATE TABLE accounts (id int PRIMARY KEY, balance bigint)`;
   return {
-    reset: () => sql.unsafe("TRUNCATE accounts, quorum_lock_marks; INSERT INTO accounts VALUES ('7', 100)"),
+    reset: () => sql.unsafe("TRUNCATE accounts, quorum_lock_marks; INSERT INTO accounts VALUES (7, 100)"),
     balance: async () => (await sql`SELECT balance FROM accounts`)[0]?.["balance"],
     remove: () => sql`TRUNCATE accounts`,
     close: () => sql.end(),
@@ -152,9 +147,9 @@ async function inPostgres({ url }: RunningServer): Promise<Account> {
 
 function inMongodb({ url }: RunningServer): Account {
   const client = new MongoClient(url);
-  const accounts = client.db("test").collection<{ _id: string; balance: number }>("accounts");
+  const accounts = client.db("test").collection<{ _id: number; balance: number }>("accounts");
   return {
-    reset: () => accounts.replaceOne({ _id: "7" }, { balance: 100 }, { upsert: true }),
+    reset: () => accounts.replaceOne({ _id: 7 }, { balance: 100 }, { upsert: true }),
     balance: async () => (await accounts.findOne())?.balance,
     remove: () => accounts.deleteMany(),
     close: () => client.close(),
@@ -164,7 +159,7 @@ function inMongodb({ url }: RunningServer): Account {
 function inEtcd({ port }: RunningServer): Account {
   const client = new Etcd3({ hosts: `http://127.0.0.1:${port}` });
   return {
-    reset: () => Promise.all([client.delete().key("fences/7"), client.put("balances/7").value(100)]),
+    reset: () => Promise.all([client.delete().key("fences/account:7"), client.put("balances/7").value(100)]),
     balance: () => client.get("balances/7").string(),
     close: () => client.close(),
   };
@@ -172,11 +167,11 @@ function inEtcd({ port }: RunningServer): Account {
 
 async function inDynamodb(server: RunningServer): Promise<Account> {
   const db = clientOf(server);
-  const [TableName, Key] = ["accounts", { id: { S: "7" } }];
+  const [TableName, Key] = ["accounts", { id: { N: "7" } }];
   await db.createTable({
     TableName,
     KeySchema: [{ AttributeName: "id", KeyType: "HASH" }],
-    AttributeDefinitions: [{ AttributeName: "id", AttributeType: "S" }],
+    AttributeDefinitions: [{ AttributeName: "id", AttributeType: "N" }],
     BillingMode: "PAY_PER_REQUEST",
   });
   await eventually("the table is ready", () => db.getItem({ TableName, Key }));

@@ -1,5 +1,5 @@
 /**
- * Writes to the account "7" through a driver or an ORM, as the examples of docs/locking/fencing.md do, and
+ * Writes to the account 7 through a driver or an ORM, as the examples of examples/fencing/ do, and
  * prints how each write ended. Runs in a project that has the examples and the ORMs:
  * `node orm-writes.mjs knex postgres://…`.
  *
@@ -9,7 +9,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 const [orm, url, setIdleTimeout] = process.argv.slice(2);
-const { addListeners } = await import("./listeners.mjs");
 const isPostgres = url.startsWith("postgres");
 
 /**
@@ -78,6 +77,11 @@ const OPENED = {
   },
 };
 
+function addListeners(pool) {
+  pool.on("error", console.error);
+  pool.on("connect", (client) => client.on("error", console.error));
+}
+
 async function byHand(client, work) {
   try {
     await client.query("BEGIN");
@@ -88,31 +92,50 @@ async function byHand(client, work) {
   }
 }
 
-const { setBalance } = await import(`./${orm}-${isPostgres ? "postgres" : "mysql"}.mjs`);
-const guards = isPostgres
-  ? await import("quorum-lock/guard/postgres")
-  : await import("quorum-lock/guard/mysql");
-const guard =
-  guards.checkPostgresToken ??
-  ((tx, lease) => guards.checkMysqlToken(tx, lease, { table: `test_${orm}.quorum_lock_marks` }));
+const guards = await import(`quorum-lock/guard/${isPostgres ? "postgres" : "mysql"}`);
+const options = isPostgres ? {} : { table: `test_${orm}.quorum_lock_marks` };
+const guard = (tx, lease) => (guards.checkPostgresToken ?? guards.checkMysqlToken)(tx, lease, options);
 const schema = guards.postgresMarksSchema ?? guards.mysqlMarksSchema;
 
 const [db, query, transaction] = await OPENED[orm]();
-const writer = orm === "mysql" ? guards.mysqlGuard(db, { table: "test_mysql.quorum_lock_marks" }) : db;
-await query(schema());
-await query("CREATE TABLE accounts (id VARCHAR(9) PRIMARY KEY, balance INT)");
-await query("INSERT INTO accounts VALUES ('7', 0)");
+await query(schema(options));
+await query("CREATE TABLE accounts (id INT PRIMARY KEY, balance INT)");
+await query("INSERT INTO accounts VALUES (7, 0)");
+if (isPostgres) {
+  // An example can only write if its transaction has an idle timeout.
+  const hasTimeout = "current_setting('idle_in_transaction_session_timeout') = '10s'";
+  await query(`ALTER TABLE accounts ADD CHECK (balance = 0 OR ${hasTimeout})`);
+}
+
+const setBalance = isPostgres || orm === "mysql" ? await openExample() : setBalanceOnMysql;
+
+async function openExample() {
+  const example = await import(`./${orm}.js`);
+  if (orm === "mysql") return example.setBalance.bind(undefined, guards.mysqlGuard(db, options));
+  if (orm !== "drizzle" && orm !== "kysely") return example.setBalance.bind(undefined, db);
+
+  const { default: pg } = await import("pg");
+  return example.setBalance.bind(undefined, guards.postgresGuard(new pg.Pool({ connectionString: url })));
+}
+
+/** The ORMs' examples are written for PostgreSQL. */
+function setBalanceOnMysql(lease, id, balance) {
+  return transaction(async (run) => {
+    await guard({ query: run }, lease);
+    await run(`UPDATE accounts SET balance = ${balance} WHERE id = ${id}`);
+  });
+}
 
 const outcome = (work) =>
   work.then(
     () => "written",
     (error) => `${error.code} ${error.highest ?? ""}`.trim(),
   );
-const lease = (token) => ({ key: "7", token });
+const lease = (token) => ({ key: "account:7", token });
 const ends = [
-  await outcome(setBalance(writer, lease(20), 200)),
-  await outcome(setBalance(writer, lease(10), 100)),
-  await outcome(setBalance(writer, lease(20), 201)),
+  await outcome(setBalance(lease(20), 7, 200)),
+  await outcome(setBalance(lease(10), 7, 100)),
+  await outcome(setBalance(lease(20), 7, 201)),
   await outcome(guard({ query }, lease(30))),
 ];
 if (setIdleTimeout !== undefined) {

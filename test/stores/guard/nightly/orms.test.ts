@@ -1,9 +1,10 @@
-/** The examples of docs/locking/fencing.md for SQL, on real servers. */
-import { cpSync, existsSync, readFileSync, writeFileSync } from "node:fs";
+/** The examples of examples/fencing/ for SQL, on real servers. */
+import { cpSync, existsSync } from "node:fs";
 import { join } from "node:path";
 import { createConnection } from "mysql2/promise";
 import pg from "pg";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { addExamples, readExample } from "../../../docs/examples/add-examples.js";
 import { linkPackages, npmInstall, root, type Installed } from "../../../docs/package/installed.js";
 import { describeWithServer, describeWithServers } from "../../../tools/servers/needs.js";
 import type { RunningServer } from "../../../tools/servers/running-server.js";
@@ -30,7 +31,7 @@ async function generatePrismaClient(provider: string, folder: string): Promise<v
       provider = "${provider}"
     }
     model accounts {
-      id String @id
+      id Int @id
       balance Int
     }`;
   await project.write("schema.prisma", schema);
@@ -39,59 +40,22 @@ async function generatePrismaClient(provider: string, folder: string): Promise<v
   await project.run("node_modules/.bin/prisma", ["generate"], env);
 }
 
-/** The example under the heading that begins with the name of the ORM or server. */
-function exampleOf(orm: string): string {
-  const page = readFileSync(join(root, "docs/locking/fencing.md"), "utf8");
-  const section = page.split(/^###? /m).find((text) => text.toLowerCase().startsWith(`${orm} `));
-  const code = section === undefined ? undefined : /^```ts\n([\s\S]*?)^```$/m.exec(section)?.[1];
-  if (code === undefined) throw new Error(`docs/locking/fencing.md has no example for ${orm}`);
-  return code;
-}
-
-/** The page's listeners for a pg pool, as a module. */
-function listenersModule(): string {
-  const page = readFileSync(join(root, "docs/locking/fencing.md"), "utf8");
-  const [, code = ""] = /^```js\n(.*?)^```$/ms.exec(page.split("\n## ORMs\n")[1] ?? "") ?? [];
-  return `export function addListeners(pool) {\n${code.slice(code.indexOf("pool.on("))}}`;
-}
-
-/** The change that the page describes for MySQL. */
-function onMysql(example: string): string {
-  return example
-    .replaceAll("checkPostgresToken", "checkMysqlToken")
-    .replace("guard/postgres", "guard/mysql")
-    .replace("generated/prisma", "generated/prisma-mysql")
-    .replace("= $1 WHERE id = $2", "= ? WHERE id = ?");
-}
-
 let project: Installed;
 beforeAll(async () => {
   project = await npmInstall(Object.fromEntries(PRISMA.map((name) => [name, PRISMA_VERSION])));
   const isMissing = (name: string): boolean => !existsSync(join(project.dir, "node_modules", name));
   await linkPackages(project.dir, PACKAGES.split(" ").filter(isMissing));
-  const files: string[] = [];
-  const write = async (file: string, text: string): Promise<void> => {
-    files.push(file);
-    await project.write(file, text);
-  };
-  writeFileSync(join(project.dir, "package.json"), `{ "type": "module" }`);
+  await addExamples(
+    project,
+    ["mysql", ...ORMS].map((name) => `fencing/${name}`),
+  );
+  cpSync(join(root, "test/stores/guard/nightly/orm-writes.mjs"), join(project.dir, "orm-writes.mjs"));
+
   await generatePrismaClient("postgresql", "prisma");
   await generatePrismaClient("mysql", "prisma-mysql");
-  cpSync(join(root, "test/stores/guard/nightly/orm-writes.mjs"), join(project.dir, "orm-writes.mjs"));
-  await project.write("listeners.mjs", listenersModule());
-  for (const orm of ON_POSTGRES) await write(`${orm}-postgres.mts`, exampleOf(orm));
-  for (const orm of ON_MYSQL) await write(`${orm}-mysql.mts`, onMysql(exampleOf(orm)));
-  const options = [
-    "--module",
-    "nodenext",
-    "--target",
-    "es2023",
-    "--strict",
-    "--skipLibCheck",
-    "--types",
-    "node",
-  ];
-  await project.tsc([...options, ...files]);
+  await project.write("prisma.ts", readExample("fencing/prisma.ts"));
+  const options = "--module nodenext --target es2023 --strict --skipLibCheck --types node";
+  await project.tsc([...options.split(" "), "prisma.ts", "generated/prisma-mysql/client.ts"]);
 });
 afterAll(() => project?.remove());
 

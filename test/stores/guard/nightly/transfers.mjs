@@ -1,22 +1,22 @@
 /**
- * Makes many transfers with an example of docs/locking/fencing.md, and prints the balances:
+ * Makes many transfers with an example of examples/fencing/, and prints the balances:
  * `node transfers.mjs redis redis://…`.
  */
 import { createLocker } from "quorum-lock";
 import { memory } from "quorum-lock/memory";
 
 const [store, url] = process.argv.slice(2);
-const { transfer } = await import(`./${store}.mjs`);
-const ids = ["0", "1", "2", "3", "4", "5", "6", "7"];
+const { transfer } = await import(`./${store}-transfer.js`);
+const ids = [0, 1, 2, 3, 4, 5, 6, 7];
 
 const BANKS = {
   async redis() {
     const { Redis } = await import("ioredis");
     const { redisGuard } = await import("quorum-lock/guard/redis");
     const client = new Redis(url);
-    for (const id of ids) await client.set(`{${id}}:balance`, 100.5);
+    for (const id of ids) await client.set(`{account:${id}}:balance`, 100.5);
     return {
-      transfer: (locker, order) => transfer(locker, redisGuard(client), order),
+      transfer: (locker, ...order) => transfer(locker, redisGuard(client), ...order),
       read: async (lease) => Number(await redisGuard(client).get(lease, `{${lease.key}}:balance`)),
     };
   },
@@ -27,12 +27,13 @@ const BANKS = {
     const accounts = client.db("test").collection("accounts");
     await accounts.insertMany(ids.map((_id) => ({ _id, balance: 100.5 })));
     return {
-      transfer: (locker, order) =>
+      transfer: (locker, ...order) =>
         client.withSession((session) =>
-          transfer(locker, { accounts: mongodbGuard(accounts), session }, order),
+          transfer(locker, { accounts: mongodbGuard(accounts), session }, ...order),
         ),
       read: async (lease) =>
-        (await mongodbGuard(accounts).findOne(lease, { _id: lease.key })).document.balance,
+        (await mongodbGuard(accounts).findOne(lease, { _id: Number(lease.key.split(":")[1]) })).document
+          .balance,
     };
   },
 };
@@ -56,7 +57,7 @@ await Promise.all(
     const [from, to] = [i % ids.length, (i + (i % 7)) % ids.length];
     const amount = i % 11 === 0 ? 1_000 : (i % 30) - 3;
     try {
-      await bank.transfer(i % 5 === 0 ? overtaken : locker, { from: ids[from], to: ids[to], amount });
+      await bank.transfer(i % 5 === 0 ? overtaken : locker, from, to, amount);
       expected[from] -= amount;
       expected[to] += amount;
       outcomes.add("done");
@@ -66,7 +67,7 @@ await Promise.all(
   }),
 );
 
-const balances = await Promise.all(ids.map((id) => locker.withLock(id, bank.read)));
+const balances = await Promise.all(ids.map((id) => locker.withLock(`account:${id}`, bank.read)));
 const report = JSON.stringify({ outcomes: [...outcomes].sort(), expected, balances });
 // An open client would keep the process alive.
 process.stdout.write(report, () => process.exit());
