@@ -2,9 +2,13 @@
  * Keeps each customer's plan in PostgreSQL in step with a billing provider. Run several replicas: all of them
  * handle the provider's webhooks, and their leader also sweeps the table, in case a webhook was lost.
  *
- * A sync asks the provider and then writes its answer, and no transaction can cover both steps. Without the
- * lock, two syncs could overlap, and the older answer could be written last. Without the guard, a replica
- * that has frozen and lost its lock could still do that.
+ * A sync asks the provider and then writes its answer, and no transaction can cover both steps. The guard
+ * keeps the data right: it rejects an older answer once a newer sync has started, even if a replica has
+ * frozen. It would do that with tokens from any counter. The lock keeps two replicas from calling the provider
+ * for the same customer at once, and from getting each other's writes rejected.
+ *
+ * So if your outside call only reads, and may be repeated, a version column is enough: increment it before
+ * the call, and write only if it hasn't changed since. Add a lock if overlapping calls are costly or harmful.
  *
  *     npm install ./quorum-lock-0.1.0.tgz express@5 pino pg ioredis etcd3 memjs
  *     export QUORUM_LOCK_BACKENDS=redis://a,etcd://b,memcached://c
@@ -173,6 +177,7 @@ function sendError(error, request, response, _next) {
   }
 }
 
+// #region shutdown
 async function shutDown() {
   stopping.abort(); // lets another replica lead
 
@@ -186,3 +191,4 @@ async function shutDown() {
   for (const { key } of unreleased) logger.warn(`${key} stays locked until it expires`);
   process.exit();
 }
+// #endregion

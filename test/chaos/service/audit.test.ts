@@ -1,6 +1,6 @@
 /**
- * examples/sync-service.mjs needs both its lock and its guard: without either, the same two faults leave a
- * wrong plan.
+ * What the lock and the guard of examples/sync-service.mjs each do. The guard keeps the plans right, even with
+ * tokens from a plain counter. The lock keeps two syncs from overlapping, so that neither is wasted.
  */
 import { expect, onTestFinished, test, vi } from "vitest";
 import { startCustomers } from "../../docs/examples/customers.js";
@@ -10,17 +10,28 @@ import { describeWithServer } from "../../tools/servers/needs.js";
 import { startTcpProxy } from "../../tools/servers/tcp-proxy.js";
 
 const [RACED, FROZEN] = [1, 2];
-const NO_LOCK = "((key, { signal }, work) => work({ key, token: 1, signal }))(";
+const COUNTER = `(async (key, { signal }, work) =>
+  work({ key, signal, token: (await pool.query("SELECT txid_current() AS n")).rows[0].n }))(`;
 const NO_GUARD = "{ createTable() {}, query: (lease, ...statement) => pool.query(...statement) }";
 
 await describeWithServer("postgres", "the example service", () => {
   test.for([
-    { what: "without its lock", source: SOURCE.replace("locker.withLock(", NO_LOCK), wrong: [RACED, FROZEN] },
-    { what: "without its guard", source: SOURCE.replace("postgresGuard(pool)", NO_GUARD), wrong: [FROZEN] },
-    { what: "as it stands", source: SOURCE, wrong: [] },
+    { what: "as it stands", source: SOURCE, overlaps: false, wrong: [] },
+    {
+      what: "with a counter for its lock",
+      source: SOURCE.replace("locker.withLock(", COUNTER),
+      overlaps: true,
+      wrong: [],
+    },
+    {
+      what: "without its guard",
+      source: SOURCE.replace("postgresGuard(pool)", NO_GUARD),
+      overlaps: false,
+      wrong: [FROZEN],
+    },
   ])(
-    "$what, a slow reply and a freeze leave these customers with an old plan: $wrong",
-    async ({ source, wrong }) => {
+    "$what, syncs overlap: $overlaps, and these customers keep an old plan: $wrong",
+    async ({ source, overlaps, wrong }) => {
       const customers = await startCustomers(2);
       const { url, port } = customers.database;
       const proxy = await startTcpProxy({ targetPort: port });
@@ -50,8 +61,11 @@ await describeWithServer("postgres", "the example service", () => {
       const raced = await changeTwice(RACED);
       const secondWebhook = await fast.notify(RACED);
       raced.sendReply();
-      await raced.firstWebhook;
-      if (secondWebhook !== SYNCED) await redeliver(fast, RACED);
+      // If the second sync overlaps the first, the guard rejects the first one's write.
+      expect([await raced.firstWebhook, secondWebhook]).toEqual(
+        overlaps ? ["503 try-again", SYNCED] : [SYNCED, "409 try-again"],
+      );
+      if (!overlaps) await redeliver(fast, RACED);
 
       const frozen = await changeTwice(FROZEN);
       const isWriting = proxy.cutAtRequest(0, "to-server");
