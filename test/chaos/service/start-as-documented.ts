@@ -1,19 +1,16 @@
 import { onTestFinished } from "vitest";
-import { blocksOf, type QUORUM } from "../../docs/package/first-pages.js";
+import type { QUORUM } from "../../docs/package/first-pages.js";
 import { startServer, type RunningServer } from "../../tools/servers/start-server.js";
 
-const COMPACTION = "3s";
+/** As in examples/compose-servers.yaml, except that etcd compacts after seconds instead of an hour. */
+const STORAGE_FLAGS = {
+  "redis-7": ["--maxmemory", "512mb", "--appendonly", "no"],
+  "etcd-3.5": ["--auto-compaction-retention=3s"],
+  "memcached-1.6.38": ["-M", "-F", "-m", "512"],
+};
 
-/** With the flags of the start page that concern storage. The harness chooses ports and folders. */
 export async function startAsDocumented(name: (typeof QUORUM)[number]): Promise<RunningServer> {
-  const lines = blocksOf("docs/start.md", "sh", []).join("").split("\n");
-  const command = lines.find((line) => line.startsWith(name.replace(/-.*/, ""))) ?? "";
-  const flags = command.match(/--maxmemory \S+|--auto-compaction\S+|-m \d+|-[MF]\b/g) ?? [];
-  const args = flags.flatMap((flag) => flag.replace("=1h", `=${COMPACTION}`).split(" "));
-
-  const server = await startServer(name, {
-    args: name === "redis-7" ? [...args, "--appendonly", "no"] : args,
-  });
+  const server = await startServer(name, { args: STORAGE_FLAGS[name] });
   onTestFinished(() => server.stop());
   return server;
 }

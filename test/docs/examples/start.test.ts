@@ -1,4 +1,4 @@
-/** Runs the code of README.md and docs/start.md as it stands. Only the ports are replaced. */
+/** Runs the tutorial's programs in examples/start/. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import pg from "pg";
@@ -8,16 +8,16 @@ import { describeWithAllServers } from "../../tools/servers/needs.js";
 import type { RunningServer } from "../../tools/servers/running-server.js";
 import { startServer } from "../../tools/servers/start-server.js";
 import { waitUntil } from "../../tools/servers/wait-until.js";
-import { blocksOf, QUORUM, startFiles } from "../package/first-pages.js";
+import { QUORUM } from "../package/first-pages.js";
 import { install, type Installed } from "../package/installed.js";
+import { addExamples } from "./add-examples.js";
 
 const SERVERS = [...QUORUM, "postgres"] as const;
 
-await describeWithAllServers(SERVERS, "the first pages", () => {
+await describeWithAllServers(SERVERS, "the tutorial", () => {
   let servers: RunningServer[] = [];
   let database: pg.Pool;
   let project: Installed;
-  const ports = (): number[] => servers.map(({ port }) => port);
   const urls = (): string[] => servers.slice(0, QUORUM.length).map(({ url }) => url);
   const env = () => ({ DATABASE_URL: servers[3]?.url, QUORUM_LOCK_BACKENDS: urls().join() });
   const balance = async (): Promise<string> =>
@@ -32,9 +32,9 @@ await describeWithAllServers(SERVERS, "the first pages", () => {
     ]);
   });
   beforeEach(async () => {
-    await database.query("DROP TABLE IF EXISTS accounts, customers, quorum_lock_marks");
-    await database.query(blocksOf("docs/start.md", "sql", []).join(""));
-    for (const { name, code } of startFiles(ports())) await project.write(name, code);
+    await database.query("DROP TABLE IF EXISTS accounts, quorum_lock_marks");
+    await database.query("CREATE TABLE accounts (id, balance) AS VALUES (7, 100)");
+    await addExamples(project, ["start/accounts", "start/stale", "start/worker"]);
   });
   afterAll(async () => {
     await database?.end();
@@ -47,7 +47,7 @@ await describeWithAllServers(SERVERS, "the first pages", () => {
     const blocker = await database.connect();
     onTestFinished(() => blocker.release(true));
     await blocker.query("BEGIN; SELECT FROM accounts FOR UPDATE");
-    const worker = spawn(process.execPath, ["worker.mjs"], { cwd: project.dir, env: { ...env(), ...more } });
+    const worker = spawn(process.execPath, ["worker.js"], { cwd: project.dir, env: { ...env(), ...more } });
     onTestFinished(() => void worker.kill("SIGKILL"));
     const [closed, output] = [once(worker, "close"), worker.stdout.toArray()];
 
@@ -64,36 +64,13 @@ await describeWithAllServers(SERVERS, "the first pages", () => {
     await blocker.query("COMMIT");
 
     expect(await closed).toEqual([0, null]);
-    expect((await output).join("")).toContain('"balance":"120","msg":"deposited"');
+    expect((await output).join("")).toContain("balance 120, token");
     expect(await balance()).toBe("120");
   }
 
-  test("the README's example stores the provider's plan, unless a newer holder has written", async () => {
-    await database.query("CREATE TABLE customers (id, plan) AS VALUES (7, 'free')");
-    const code = blocksOf("README.md", "js", [])
-      .join("")
-      .replace(/\["redis.*?\]/, JSON.stringify(urls()));
-    await project.write("readme.mjs", `${code}process.exit();`);
-    await project.write(
-      "app.js",
-      `exports.pool = new (require("pg").Pool)({ connectionString: process.env.DATABASE_URL });
-      exports.billing = { getSubscription: async () => ({ plan: process.argv[2] }) };`,
-    );
-    const sync = (plan: string) => project.run(process.execPath, ["readme.mjs", plan], env());
-
-    await sync("team");
-    await database.query("UPDATE quorum_lock_marks SET token = token + 1e12");
-    await expect(sync("stale")).rejects.toThrow("STALE_TOKEN");
-    expect((await database.query("SELECT plan FROM customers")).rows).toEqual([{ plan: "team" }]);
-  });
-
   test("the stale write is rejected", async () => {
-    expect(await project.run(process.execPath, ["stale.mjs"], env())).toMatch(/^STALE_TOKEN$/m);
+    expect(await project.run(process.execPath, ["stale.js"], env())).toMatch(/^STALE_TOKEN$/m);
     expect(await balance()).toBe("120");
-  });
-
-  test("the test passes", async () => {
-    expect(await project.run(process.execPath, ["--test"], env())).toContain("pass 1");
   });
 
   test("the worker finishes its deposit after SIGTERM, although Redis is down", async () => {
@@ -102,15 +79,13 @@ await describeWithAllServers(SERVERS, "the first pages", () => {
   });
 
   test("the worker exits after its drain, although its deposit is stuck", async () => {
-    for (const { name, code } of startFiles(ports()))
-      await project.write(name, code.replace("10_000", "200"));
+    await addExamples(project, ["start/worker"], (code) => code.replace("10_000", "200"));
     const { closed } = await stopBlockedWorker();
     expect(await closed).toEqual([0, null]);
     expect(await balance()).toBe("100");
   });
 
   test("on a laptop, the worker only needs PostgreSQL", async () => {
-    await project.write("locker.mjs", blocksOf("docs/start.md", "ts", []).join(""));
     await expectCleanShutdown({ QUORUM_LOCK_BACKENDS: env().DATABASE_URL });
   });
 });

@@ -11,7 +11,7 @@ import { describeWithAllServers } from "../../tools/servers/needs.js";
 import { startServer, type RunningServer } from "../../tools/servers/start-server.js";
 import { startTcpProxy, type TcpProxy } from "../../tools/servers/tcp-proxy.js";
 import { waitUntil } from "../../tools/servers/wait-until.js";
-import { blocksOf, QUORUM } from "../package/first-pages.js";
+import { QUORUM } from "../package/first-pages.js";
 import { install, root, type Installed } from "../package/installed.js";
 
 const SERVERS = [...QUORUM, "postgres"] as const;
@@ -50,7 +50,7 @@ await describeWithAllServers(SERVERS, "the first program", () => {
   });
   beforeEach(async () => {
     await database.query("DROP TABLE IF EXISTS accounts, quorum_lock_marks");
-    await database.query(blocksOf("docs/start.md", "sql", []).join(""));
+    await database.query("CREATE TABLE accounts (id, balance) AS VALUES (7, 100::bigint)");
   });
   afterAll(async () => {
     await database?.end();

@@ -1,13 +1,13 @@
 /** Follows the commands of the README and the start page, in a fresh clone and an empty folder. */
-import { writeFileSync } from "node:fs";
+import { cpSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import pg from "pg";
 import { expect, onTestFinished, test } from "vitest";
 import { resolveServer } from "../../../scripts/servers.mjs";
 import { freePort } from "../../tools/servers/free-port.js";
 import { describeWithAllServers } from "../../tools/servers/needs.js";
 import { startServer } from "../../tools/servers/start-server.js";
-import { blocksOf, QUORUM, startFiles } from "../package/first-pages.js";
+import { blocksOf, QUORUM } from "../package/first-pages.js";
+import { root } from "../package/installed.js";
 import { newcomer } from "../package/newcomer.js";
 
 const PROGRAMS = ["redis-server", "etcd", "memcached"];
@@ -28,23 +28,20 @@ await describeWithAllServers([...QUORUM, "postgres"], "from a fresh clone,", () 
   });
 
   test("the start page leads to a rejected stale write", async () => {
-    const { project, ports, postgres, commandsOf, shell } = await setUp();
-    const [install, withDocker, servers, backends, ...unread] = commandsOf("docs/start.md");
+    const { project, commandsOf, shell } = await setUp();
+    const [install, withDocker, servers, backends, stale, ...unread] = commandsOf("docs/start.md");
     expect(unread).toEqual([]);
 
-    const database = new pg.Pool({ connectionString: postgres.url });
-    await database.query(blocksOf("docs/start.md", "sql", []).join("")).finally(() => database.end());
-    for (const { name, code } of startFiles(ports)) writeFileSync(join(project, name), code);
+    cpSync(`${root}examples/start`, project, { recursive: true });
 
     const output = await shell(`
       ${install}
       test -f ${/\S+\.yaml/.exec(withDocker ?? "")?.[0]}
       ${servers}
       ${backends}
-      quorum-lock check
-      node stale.mjs
+      ${stale}
       kill $!
-      node stale.mjs
+      node stale.js
       quorum-lock check || true
     `);
     expect(output).toMatch(/^STALE_TOKEN$.*^STALE_TOKEN$.*ECONNREFUSED/ms);
@@ -70,8 +67,6 @@ async function setUp() {
   return {
     clone,
     project,
-    ports,
-    postgres,
     commandsOf,
     shell: (commands: string) => shell(profile + commands),
   };

@@ -13,8 +13,3 @@ export function blocksOf(page: string, language: string, ports: readonly number[
   const blocks = [...text.matchAll(/^```(\w+)\n(.*?)^```$/gms)].filter((block) => block[1] === language);
   return blocks.map((block) => block[2] ?? "");
 }
-
-/** The files of the start page, which name themselves in their first line. */
-export function startFiles(ports: readonly number[]): readonly { name: string; code: string }[] {
-  return blocksOf("docs/start.md", "mjs", ports).map((code) => ({ name: code.split(/\s/)[1] ?? "", code }));
-}
