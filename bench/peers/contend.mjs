@@ -8,7 +8,13 @@ import { setTimeout as sleep } from "node:timers/promises";
 const PROCESSES = 2;
 const TURNS = 3;
 /** How the libraries say that the lock is held. All other errors end the process. */
-const HELD = new Set(["ExecutionError", "LockError", "LockAcquisitionError", "LockHeldError"]);
+const HELD = new Set([
+  "ExecutionError",
+  "LockError",
+  "LockAcquisitionError",
+  "EtcdLockFailedError",
+  "LockHeldError",
+]);
 
 /** `redis` keeps the score under keys that begin with `phase`. */
 export async function contend({ redis, phase, withLock }) {
@@ -38,7 +44,7 @@ export async function contend({ redis, phase, withLock }) {
     try {
       await withLock(`${phase}:job`, job);
     } catch (error) {
-      if (!HELD.has(error.name)) throw error;
+      if (!HELD.has(error.name) && !HELD.has(error.constructor.name)) throw error;
     }
     await sleep(Math.random() * 100);
   }

@@ -1,6 +1,6 @@
 /**
  * Triggers one job on two pods, and prints how often it ran, for each pair of releases that ./pod.mjs
- * exports: `node trigger-twice.mjs during|after "today tryBoth" …`. The second trigger comes during or after
+ * exports: `node trigger-twice.mjs during|after "skips tryBoth" …`. The second trigger comes during or after
  * the first pod's run.
  */
 import { AsyncResource } from "node:async_hooks";
