@@ -45,6 +45,7 @@ async function unlessHeld(job) {
   }
 }
 
+// #region once
 /** The lock keeps two reports from overlapping, and the row keeps a period from starting twice. */
 async function reportOnce(lease, period) {
   const claim = "INSERT INTO report_runs (period) VALUES ($1) ON CONFLICT DO NOTHING";
@@ -57,6 +58,7 @@ async function reportOnce(lease, period) {
   console.log(`Finished ${period}`);
   return true;
 }
+// #endregion
 
 /** Gives a running report ten seconds to finish. */
 async function shutDown() {

@@ -1,29 +1,11 @@
-/**
- * Two hosts run each example of docs/locking/common-mistakes.md. Only the wrong code may overlap their work,
- * or keep the lock.
- */
-import { once } from "node:events";
-import { readFileSync } from "node:fs";
+/** Two hosts run each common mistake. Only the wrong code may overlap their work, or keep the lock. */
 import { Readable, Writable } from "node:stream";
-import { pipeline } from "node:stream/promises";
-import { compileFunction } from "node:vm";
-import ts from "typescript-6";
 import { expect, test } from "vitest";
+import * as examples from "../../../examples/mistakes/callbacks.js";
 import { createStage, startedClient } from "../../unit/core/locker/stage.js";
-import { root } from "../package/installed.js";
 
+const mistakes = { ...examples };
 const WORK_MS = 8_000;
-const page = readFileSync(`${root}docs/locking/common-mistakes.md`, "utf8");
-const mistakes = [
-  ...page.matchAll(/^## (.*)\n([^]*?)```javascript\n\/\/ Wrong\n([^`]*)\/\/ Right\n([^`]*)```/gm),
-].map(([, name, text = "", wrong = "", right = ""]) => ({
-  name,
-  wrong,
-  right,
-  overlaps: !text.includes("for the first ten minutes"),
-  isStuck: text.includes("until the process exits"),
-  warnings: /(no|without a) warning/.test(text) ? [] : [/warns with `(\w+)`/.exec(text)?.[1]],
-}));
 
 interface Outcome {
   readonly mostAtOnce: number;
@@ -32,7 +14,7 @@ interface Outcome {
   readonly isStuck: boolean;
 }
 
-async function runOnTwoHosts(code: string): Promise<Outcome> {
+async function runOnTwoHosts(example: (app: examples.App) => Promise<void>): Promise<Outcome> {
   const stage = createStage();
   const { time } = stage;
   const hosts = [
@@ -54,28 +36,22 @@ async function runOnTwoHosts(code: string): Promise<Outcome> {
     const shutdown = new AbortController();
     void time.sleep(WORK_MS).then(() => shutdown.abort());
 
-    const names = {
+    const app: examples.App = {
       locker,
-      once,
-      pipeline,
       invoices: [1],
       charge: () => work(),
-      rebuild: (options?: { signal: AbortSignal }) => work(options?.signal),
+      rebuild: (options) => work(options?.signal),
       sleep: time.sleep,
       rows: Readable.from(["row"]),
       file: new Writable({ write: (_row, _encoding, done) => void work().finally(done) }),
       pages: ["good", "bad"],
-      load: (name: string, options?: { signal: AbortSignal }) =>
-        name === "bad" ? Promise.reject(failure) : work(options?.signal),
-      deposit: start,
-      db: { transaction: async (body: () => unknown) => Promise.resolve(body()).then(() => work()) },
-      consumer: { start, stop },
+      load: (name, options) => (name === "bad" ? Promise.reject(failure) : work(options?.signal)),
+      deposit: async () => start(),
+      db: { transaction: (body) => body({}).then(() => work()) },
+      consumer: { start: async () => start(), stop: async () => stop() },
       shutdown: shutdown.signal,
     };
-    // Node 20 lacks `await using`.
-    const compiled = ts.transpile(`async function run() { ${code} }`, { target: ts.ScriptTarget.ES2022 });
-    const example = compileFunction(`${compiled}; return run();`, Object.keys(names));
-    await (example(...Object.values(names)) as Promise<void>).catch((error: unknown) =>
+    await example(app).catch((error: unknown) =>
       expect(error).toBeOneOf([
         failure,
         expect.objectContaining({ code: expect.stringMatching(/^(TIMEOUT|LOCK_HELD)$/) }),
@@ -90,20 +66,29 @@ async function runOnTwoHosts(code: string): Promise<Outcome> {
   return { mostAtOnce, warnings: [...new Set(warnings)], isStuck };
 }
 
-test("every example is found", () => {
-  expect(mistakes).toHaveLength(page.split("// Wrong").length - 1);
-});
+const HARMLESS: Outcome = { mostAtOnce: 1, isStuck: false, warnings: [] };
+const OVERLAPS: Outcome = { ...HARMLESS, mostAtOnce: 2 };
+const STUCK: Outcome = { ...HARMLESS, isStuck: true };
 
-// middleware.test.ts runs the others, with Express.
-test.each(mistakes.filter(({ wrong }) => !wrong.includes("app.post")))(
-  "$name",
-  async ({ wrong, right, warnings, overlaps, isStuck }) => {
-    const harm = { mostAtOnce: overlaps ? 2 : 1, isStuck };
-    expect(await runOnTwoHosts(wrong)).toEqual({ ...harm, warnings });
-    expect(await runOnTwoHosts(right)).toEqual({
-      mostAtOnce: 1,
-      isStuck: false,
-      warnings: right.includes("callbackTimeoutMs") ? ["LONG_HOLD"] : [],
-    });
+const OUTCOMES: Record<keyof typeof mistakes, { wrong: Outcome; right?: Outcome }> = {
+  notAwaiting: { wrong: OVERLAPS },
+  returningStream: { wrong: OVERLAPS },
+  ignoringSignal: { wrong: OVERLAPS },
+  releasingEarly: { wrong: OVERLAPS },
+  racingTimer: { wrong: OVERLAPS, right: { ...HARMLESS, warnings: ["LONG_HOLD"] } },
+  racingAcquire: { wrong: STUCK },
+  returningUnderUsing: { wrong: OVERLAPS },
+  insideTransaction: { wrong: OVERLAPS },
+  uncheckedTry: { wrong: OVERLAPS },
+  expectingTtl: { wrong: STUCK },
+  returningLeader: { wrong: { ...OVERLAPS, warnings: ["UNAWAITED_WORK"] } },
+};
+
+test.each(Object.keys(OUTCOMES) as (keyof typeof mistakes)[])(
+  "%s only does harm when wrong",
+  async (name) => {
+    const { wrong, right = HARMLESS } = OUTCOMES[name];
+    expect(await runOnTwoHosts(mistakes[name].wrong)).toEqual(wrong);
+    expect(await runOnTwoHosts(mistakes[name].right)).toEqual(right);
   },
 );

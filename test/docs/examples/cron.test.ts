@@ -1,7 +1,6 @@
 /** The programs of docs/locking/cron-jobs.md, each as three processes on real servers. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { initServers } from "../../tools/init-servers.js";
@@ -10,6 +9,7 @@ import { startRedises } from "../../tools/servers/redis-server.js";
 import { startPostgres } from "../../tools/servers/start-sql.js";
 import { waitUntil } from "../../tools/servers/wait-until.js";
 import { install, root } from "../package/installed.js";
+import { addExamples } from "./add-examples.js";
 
 async function startLockServers(): Promise<string> {
   const servers = await startRedises(3);
@@ -103,24 +103,21 @@ await describeWithAllServers(["redis-7", "postgres"], "the cron guide", () => {
   });
 
   test("its NestJS module reports once, although its replicas start one after the other", async () => {
-    const project = await install(["typescript", "@types/node", "undici-types", "ioredis", "@nestjs"]);
+    const project = await install(["ioredis", "@nestjs"]);
     onTestFinished(() => project.remove());
-    const page = readFileSync(join(root, "docs/locking/cron-jobs.md"), "utf8");
-    const [, code = ""] = /```ts\n(import [^\n]*@nestjs[^]*?)```/.exec(page) ?? [];
+    await addExamples(project, ["recipes/nestjs-cron"], (code) =>
+      code.replace('"0 * * * *"', '"* * * * * *"'),
+    );
 
     // Each replica closes after the first tick that has completed.
     const main = `
       import { NestFactory } from "@nestjs/core";
+      import { ReportsModule } from "./nestjs-cron.js";
       const app = await NestFactory.createApplicationContext(ReportsModule, { logger: ["error"] });
-      const locker = app.get<Locker>("LOCKER");
+      const locker = app.get("LOCKER");
       await new Promise((done) => (locker.on("acquired", done), locker.on("acquireFailed", done)));
       await app.close();`;
-    await project.write("app.mts", code.replace('"0 * * * *"', '"* * * * * *"') + main);
-    await project.tsc(
-      "--module nodenext --target es2023 --strict --skipLibCheck --experimentalDecorators --types node app.mts".split(
-        " ",
-      ),
-    );
+    await project.write("app.mjs", main);
 
     const env = { QUORUM_LOCK_BACKENDS: await startLockServers() };
     const outputs = [];

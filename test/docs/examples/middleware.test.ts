@@ -1,51 +1,27 @@
-/**
- * The handler wrappers of docs/locking/recipes.md, and the middlewares of docs/locking/common-mistakes.md,
- * with clients that leave.
- */
+/** The handler wrappers for Express and Fastify, and the mistakes that they avoid, with clients that leave. */
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
 import { createServer, request, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
-import { finished, PassThrough } from "node:stream";
-import { compileFunction } from "node:vm";
+import { PassThrough } from "node:stream";
 import express from "express";
-import fastify from "fastify";
-import ts from "typescript-6";
+import fastify, { type FastifyRequest } from "fastify";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
+import { callingNext, releasingOnClose, type Shop } from "../../../examples/mistakes/express.js";
+import { cartKey } from "../../../examples/recipes/cart-key.js";
+import { locked as lockedInExpress } from "../../../examples/recipes/express.js";
+import { locked as lockedInFastify } from "../../../examples/recipes/fastify.js";
 import { memory } from "../../../src/backends/memory.js";
-import * as library from "../../../src/index.js";
-import { root } from "../package/installed.js";
+import { createLocker, LockHeldError } from "../../../src/index.js";
 
 type Framework = "Express" | "Fastify";
+type CartRequest = FastifyRequest<{ Params: { id: string } }>;
 
 const until = (condition: () => unknown): Promise<unknown> =>
   vi.waitUntil(condition, { timeout: 20_000, interval: 5 });
 
-function blockUnder(heading: string, page: string): string {
-  const [, section = ""] = readFileSync(`${root}${page}`, "utf8").split(`# ${heading}\n`);
-  return /^```\w+\n(.*?)^```$/ms.exec(section)?.[1] ?? expect.fail(`${page} has no example "${heading}"`);
-}
-
-function recipe(heading: string, waitMs: number): object {
-  const code = blockUnder(heading, "docs/locking/recipes.md").replace("5_000", String(waitMs));
-  const compiled = ts.transpile(code, { module: ts.ModuleKind.CommonJS, target: ts.ScriptTarget.ES2022 });
-  return compileFunction(`${compiled}; return exports;`, ["exports", "require"])({}, () => ({
-    ...library,
-    finished,
-  }));
-}
-
-function mistake(heading: string): { readonly wrong: string; readonly right: string } {
-  const [wrong = "", right = ""] = blockUnder(heading, "docs/locking/common-mistakes.md").split("// Right");
-  return { wrong, right };
-}
-
-const CALLS_NEXT = mistake("Calling `next` under a lock");
-const RELEASES_ON_CLOSE = mistake("Releasing when the response closes");
-
-/** Serves a route whose handlers run until the test ends them. */
-async function startShop(framework: Framework, route: string, { waitMs = 60_000 } = {}) {
-  const locker = library.createLocker({ backends: [memory()] });
+/** Serves routes whose handlers run until the test ends them. `addRoute` adds /cart to Express. */
+async function startShop(framework: Framework, { waitMs = 60_000, addRoute = (_: Shop) => {} } = {}) {
+  const locker = createLocker({ backends: [memory()] });
   const handlers: { finish(): void; fail(error: Error): void }[] = [];
   const errors: unknown[] = [];
   const responses: ServerResponse[] = [];
@@ -55,17 +31,6 @@ async function startShop(framework: Framework, route: string, { waitMs = 60_000 
     responses.push(response);
     if (headers["x-slow"] !== undefined) await once(response, "close");
   };
-  const addRoute = (app: object, updateCart: unknown): void => {
-    const names = {
-      app,
-      updateCart,
-      locker,
-      PassThrough,
-      ...recipe(framework, waitMs),
-      ...recipe("One key for one row", waitMs),
-    };
-    compileFunction(route, Object.keys(names))(...Object.values(names));
-  };
 
   const server = createServer();
   if (framework === "Express") {
@@ -74,7 +39,12 @@ async function startShop(framework: Framework, route: string, { waitMs = 60_000 
       await authenticate(incoming, response);
       next();
     });
-    addRoute(app, (_: unknown, response: express.Response) => work().then(() => response.send("saved")));
+    const updateCart: Shop["updateCart"] = (_, response) => work().then(() => response.send("saved"));
+    addRoute({ app, locker, updateCart });
+    app.post(
+      "/carts/:id",
+      lockedInExpress(locker, ({ params }) => cartKey(params["id"]), updateCart, waitMs),
+    );
     app.use((error: unknown, _: unknown, response: express.Response, _next: unknown) => {
       errors.push(error);
       response.sendStatus(Reflect.get(Object(error), "statusCode") ?? 500);
@@ -84,7 +54,19 @@ async function startShop(framework: Framework, route: string, { waitMs = 60_000 
     const app = fastify({ serverFactory: (listener) => server.on("request", listener) });
     app.addHook("preHandler", (incoming, reply) => authenticate(incoming.raw, reply.raw));
     app.addHook("onError", async (_request, _reply, error) => void errors.push(error));
-    addRoute(app, () => work().then(() => "saved"));
+    const keyOf = ({ params }: CartRequest): string => cartKey(params.id);
+    app.post(
+      "/carts/:id",
+      lockedInFastify(locker, keyOf, () => work().then(() => "saved"), waitMs),
+    );
+    app.post(
+      "/streams/:id",
+      lockedInFastify(locker, keyOf, async (_, reply) => {
+        const stream = new PassThrough();
+        stream.write("word");
+        return reply.send(stream);
+      }),
+    );
     await app.ready();
   }
   await once(server.listen(0, "127.0.0.1"), "listening");
@@ -94,7 +76,7 @@ async function startShop(framework: Framework, route: string, { waitMs = 60_000 
   });
 
   /** Resolves once the server has the request. */
-  async function post(headers: object = {}, path = "/cart") {
+  async function post(headers: object = {}, path = "/carts/7") {
     const { port } = server.address() as AddressInfo;
     const options = {
       method: "POST",
@@ -122,10 +104,8 @@ async function startShop(framework: Framework, route: string, { waitMs = 60_000 
 }
 
 describe.each<Framework>(["Express", "Fastify"])("the wrapper for %s", (framework) => {
-  const route = CALLS_NEXT.right;
-
   test("runs one request at a time", async () => {
-    const shop = await startShop(framework, route);
+    const shop = await startShop(framework);
     const first = await shop.post();
     await shop.started(1);
     const second = await shop.post();
@@ -139,7 +119,7 @@ describe.each<Framework>(["Express", "Fastify"])("the wrapper for %s", (framewor
   });
 
   test("drops a client that leaves while it waits, or before", async () => {
-    const shop = await startShop(framework, route);
+    const shop = await startShop(framework);
     await shop.post();
     await shop.started(1);
     const impatient = await shop.post();
@@ -154,7 +134,7 @@ describe.each<Framework>(["Express", "Fastify"])("the wrapper for %s", (framewor
   });
 
   test("keeps the lock until the handler ends if its client leaves, and still reports its error", async () => {
-    const shop = await startShop(framework, route);
+    const shop = await startShop(framework);
     const first = await shop.post();
     await shop.started(1);
     await first.leave();
@@ -170,7 +150,7 @@ describe.each<Framework>(["Express", "Fastify"])("the wrapper for %s", (framewor
   });
 
   test("responds with 409 if the lock stays held, and with 500 if the handler fails", async () => {
-    const shop = await startShop(framework, route, { waitMs: 50 });
+    const shop = await startShop(framework, { waitMs: 50 });
     const first = await shop.post();
     await shop.started(1);
     expect(await (await shop.post()).status).toBe(409);
@@ -179,17 +159,16 @@ describe.each<Framework>(["Express", "Fastify"])("the wrapper for %s", (framewor
   });
 
   test("doesn't respond with 409 if the handler has started, and is then refused another lock", async () => {
-    const shop = await startShop(framework, route);
+    const shop = await startShop(framework);
     const tries = { key: "stock", votes: [], attempts: 1, waitedMs: 0, retryAfterMs: undefined };
     const { status } = await shop.post();
     await shop.started(1);
-    shop.handlers[0]?.fail(new library.LockHeldError(tries));
+    shop.handlers[0]?.fail(new LockHeldError(tries));
     expect(await status).toBe(500);
   });
 
   test("accepts one spelling of an id", async () => {
-    const [shownRoute = ""] = /app\.post.*/.exec(blockUnder(framework, "docs/locking/recipes.md")) ?? [];
-    const shop = await startShop(framework, shownRoute);
+    const shop = await startShop(framework);
     await shop.post({}, "/carts/7");
     await shop.started(1);
     await shop.post({}, "/carts/%37");
@@ -203,50 +182,53 @@ describe.each<Framework>(["Express", "Fastify"])("the wrapper for %s", (framewor
 });
 
 test("the wrapper for Fastify releases the lock when a client leaves a stream", async () => {
-  const route = `app.post("/cart", locked(locker, () => "cart", async (request, reply) => {
-    const stream = new PassThrough();
-    stream.write("word");
-    return reply.send(stream);
-  }))`;
-  const shop = await startShop("Fastify", route);
-  const reader = await shop.post();
+  const shop = await startShop("Fastify");
+  const reader = await shop.post({}, "/streams/7");
   expect([await reader.status, shop.holders()]).toEqual([200, 1]);
   await reader.leave();
   await until(() => shop.holders() === 0);
 });
 
 describe("the obvious middlewares", () => {
-  test("have the same remedy", () => {
-    expect(RELEASES_ON_CLOSE.right).toBe(CALLS_NEXT.right);
-  });
+  test.each([callingNext, releasingOnClose])(
+    "have a remedy that runs one request at a time",
+    async ({ right }) => {
+      const shop = await startShop("Express", { addRoute: right });
+      await shop.post({}, "/cart");
+      await shop.started(1);
+      await shop.post({}, "/cart");
+      await shop.waiting(1);
+      expect(shop.handlers).toHaveLength(1);
+    },
+  );
 
   test("calling next under a lock runs all requests at once", async () => {
-    const shop = await startShop("Express", CALLS_NEXT.wrong);
-    await shop.post();
-    await shop.post();
+    const shop = await startShop("Express", { addRoute: callingNext.wrong });
+    await shop.post({}, "/cart");
+    await shop.post({}, "/cart");
     await shop.started(2);
   });
 
   test("releasing on close keeps the lock of a client that left while it waited", async () => {
-    const shop = await startShop("Express", RELEASES_ON_CLOSE.wrong);
-    await shop.post();
+    const shop = await startShop("Express", { addRoute: releasingOnClose.wrong });
+    await shop.post({}, "/cart");
     await shop.started(1);
-    await (await shop.post()).leave();
+    await (await shop.post({}, "/cart")).leave();
     shop.handlers[0]?.finish();
     await shop.started(2);
     shop.handlers[1]?.finish();
 
-    await shop.post();
+    await shop.post({}, "/cart");
     await shop.waiting(1);
     expect([shop.handlers.length, shop.holders()]).toEqual([2, 1]);
   });
 
   test("releasing on close lets the next request in while a handler is still running", async () => {
-    const shop = await startShop("Express", RELEASES_ON_CLOSE.wrong);
-    const first = await shop.post();
+    const shop = await startShop("Express", { addRoute: releasingOnClose.wrong });
+    const first = await shop.post({}, "/cart");
     await shop.started(1);
     await first.leave();
-    await shop.post();
+    await shop.post({}, "/cart");
     await shop.started(2);
   });
 });

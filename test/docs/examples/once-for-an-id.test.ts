@@ -1,28 +1,21 @@
-/**
- * The webhook recipe in `docs/locking/recipes.md`, in three processes that get the same events. One of them
- * is killed.
- */
+/** The webhook recipe, in three processes that get the same events. One of them is killed. */
 import { fork, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import pg from "pg";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import { install, root, type Installed } from "../package/installed.js";
+import { install, type Installed } from "../package/installed.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import type { RunningServer } from "../../tools/servers/running-server.js";
 import { startPostgres } from "../../tools/servers/start-sql.js";
+import { addExamples, readExample } from "./add-examples.js";
 
-const PAGE =
-  readFileSync(join(root, "docs/locking/recipes.md"), "utf8")
-    .split(/^## /m)
-    .find((text) => text.startsWith("Handle a webhook")) ?? "";
 const IDS = 40;
 const DELIVERIES = 200;
 
 /** Reports the receipt of each delivery to its parent. */
 const HOST = `
-import { pay } from "./page.mjs";
+import { pay } from "./webhook.js";
 
 const deliveries = Array.from({ length: ${DELIVERIES} }, async (_, i) => {
   const id = "event-" + (i % ${IDS});
@@ -39,11 +32,6 @@ interface Answer {
   readonly receipt: string;
 }
 
-function block(language: string): string {
-  const [, code] = new RegExp(`^\`\`\`${language}\n([\\s\\S]*?)^\`\`\``, "m").exec(PAGE) ?? [];
-  return code ?? expect.fail(`the page has no block of ${language}`);
-}
-
 await describeWithServer("postgres", "once for an id", () => {
   let server: RunningServer;
   let project: Installed;
@@ -51,11 +39,10 @@ await describeWithServer("postgres", "once for an id", () => {
   beforeAll(async () => {
     server = await startPostgres();
     pool = new pg.Pool({ connectionString: server.url });
-    await pool.query(block("sql"));
-    project = await install(["pg", "@types/pg", "@types/node", "undici-types"]);
-    await project.write("page.mts", block("ts"));
+    await pool.query(readExample("recipes/webhook.sql"));
+    project = await install(["pg"]);
+    await addExamples(project, ["recipes/webhook"]);
     await project.write("host.mjs", HOST);
-    await project.tsc(["--module", "nodenext", "--target", "es2023", "--types", "node", "page.mts"]);
   });
   afterAll(async () => {
     await pool?.end();

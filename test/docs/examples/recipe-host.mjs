@@ -29,7 +29,7 @@ const outcomeOf = (promise) =>
 
 const commands = {
   async workAndShutDown({ key, closing }) {
-    const { work } = await import("./queue.mjs");
+    const { work } = await import("./queue-worker.js");
     const run = async () => {
       await globalThis.charge(key);
       void locker.close(closing);
@@ -39,29 +39,33 @@ const commands = {
   },
 
   async submit() {
-    const { submit } = await import("./order.mjs");
+    const { submit } = await import("./detached-lock.js");
     return outcomeOf(submit(locker, globalThis.enqueue));
   },
 
   async ship(message) {
-    const { ship } = await import("./order.mjs");
+    const { ship } = await import("./detached-lock.js");
     const { default: pg } = await import("pg");
     const db = new pg.Pool({ connectionString: process.env.QUORUM_LOCK_BACKENDS });
     return outcomeOf(ship(locker, postgresGuard(db), message).finally(() => db.end()));
   },
 
-  async deposit({ file, count }) {
-    const { deposit } = await import(file);
+  async deposit(count) {
+    const { deposit } = await import("./transaction.js");
     const { default: knex } = await import("knex");
     const db = knex({ client: "pg", connection: process.env.QUORUM_LOCK_BACKENDS });
     await times(count, () => deposit(locker, db, 7, 10));
   },
 
   async transfer(transfers) {
-    const { transfer } = await import("./transfer.mjs");
+    const { transfer } = await import("./postgres-transfer.js");
     const { default: pg } = await import("pg");
     const db = new pg.Pool({ connectionString: process.env.QUORUM_LOCK_BACKENDS });
-    return Promise.all(transfers.map((each) => outcomeOf(transfer(locker, postgresGuard(db), each))));
+    return Promise.all(
+      transfers.map(({ from, to, amount }) =>
+        outcomeOf(transfer(locker, postgresGuard(db), from, to, amount)),
+      ),
+    );
   },
 
   async close() {
@@ -69,7 +73,7 @@ const commands = {
   },
 
   async accessToken(callers) {
-    const { accessToken } = await import("./oauth.mjs");
+    const { accessToken } = await import("./oauth.js");
     let locks = 0;
     locker.on("acquired", () => locks++);
     const answers = await times(callers, () => accessToken(locker).catch(({ message }) => message));
@@ -77,7 +81,7 @@ const commands = {
   },
 
   async encodeVideos(connection) {
-    const { encodeVideos } = await import("./bullmq.mjs");
+    const { encodeVideos } = await import("./bullmq.js");
     // A worker whose job has stalled reports that it can't complete the job.
     encodeVideos(locker, connection).on("error", () => undefined);
   },

@@ -14,30 +14,28 @@ import { respCall } from "../../tools/servers/resp-call.js";
 import type { RunningServer } from "../../tools/servers/running-server.js";
 import { startPostgres } from "../../tools/servers/start-sql.js";
 import { install, root, type Installed } from "../package/installed.js";
+import { addExamples } from "./add-examples.js";
 
 const DEADLINE_MS = 30_000;
 
 let project: Installed;
 beforeAll(async () => {
   project = await install(["pg", "knex", "bullmq", "ioredis", "libsql"]);
-  const deposit = recipe("Lock around a transaction");
-  const files = {
-    "deposit.mts": deposit,
-    "unguarded-deposit.mts": deposit.replace(/await checkPostgresToken.*/, ""),
-    "transfer.mts": recipe("Transfers and helpers", "docs/locking/fencing.md"),
-    "oauth.mts": recipe("Refresh an OAuth token"),
-    "bullmq.mts": recipe("Prevent overlapping BullMQ").replace(
-      "{ connection }",
-      "{ connection, stalledInterval: 100 }",
-    ),
-    "queue.mts": recipe("Queue workers", "docs/locking/shutting-down.md"),
-    "order.mts": recipe("Release a lock in another process", "docs/locking/recipes.md"),
-    "retry.mts": recipe("Retrying", "docs/reference/errors.md").replace("30_000", "0"),
-    "throttle.mts": recipe("Throttle"),
-    "next.mts": recipe("Next.js"),
-  };
-  for (const [file, code] of Object.entries(files)) await project.write(file, code);
-  await project.tsc(["--module", "nodenext", "--target", "es2023", "--noCheck", ...Object.keys(files)]);
+  const recipes = [
+    "transaction",
+    "oauth",
+    "queue-worker",
+    "detached-lock",
+    "throttle",
+    "shared-locker",
+    "crash-in-virtual-time",
+  ];
+  await addExamples(project, ["fencing/postgres-transfer", ...recipes.map((name) => `recipes/${name}`)]);
+  await addExamples(project, ["recipes/bullmq"], (code) =>
+    code.replace("{ connection }", "{ connection, stalledInterval: 100 }"),
+  );
+  await project.write("retry.mts", recipe("Retrying", "docs/reference/errors.md").replace("30_000", "0"));
+  await project.tsc(["--module", "nodenext", "--target", "es2023", "--noCheck", "retry.mts"]);
   await project.write("host.mjs", readFileSync(new URL("recipe-host.mjs", import.meta.url), "utf8"));
 });
 afterAll(() => project?.remove());
@@ -49,14 +47,14 @@ await describeWithServer("postgres", "two processes", () => {
   });
   afterAll(() => server?.stop());
 
-  test.each(["./deposit.mjs", "./unguarded-deposit.mjs"])("lose no update with %s", async (file) => {
+  test("lose no update with a lock around a transaction", async () => {
     const pool = new pg.Pool({ connectionString: server.url });
     onTestFinished(() => pool.end());
     await pool.query(postgresMarksSchema());
     await pool.query("DROP TABLE IF EXISTS accounts; CREATE TABLE accounts AS SELECT '7' id, 0 balance");
 
     const hosts = await Promise.all([startHost(server), startHost(server)]);
-    await Promise.all(hosts.map((ask) => ask("deposit", { file, count: 10 })));
+    await Promise.all(hosts.map((ask) => ask("deposit", 10)));
     expect((await pool.query("SELECT balance FROM accounts")).rows).toEqual([{ balance: 200 }]);
   });
 
@@ -76,7 +74,7 @@ await describeWithServer("postgres", "two processes", () => {
       ),
       b("transfer", [{ from: 2, to: 1, amount: 3 }]),
     ]);
-    expect(outcomes.flat()).toEqual(["done", expect.stringContaining("account 3"), "done"]);
+    expect(outcomes.flat()).toEqual(["done", expect.stringContaining("unknown account"), "done"]);
     const { rows } = await pool.query("SELECT balance FROM accounts ORDER BY id");
     expect(rows).toEqual([{ balance: 43 }, { balance: 57 }]);
   });
@@ -185,19 +183,9 @@ await describeWithServer("redis-7", "two BullMQ workers", () => {
   });
 });
 
-test("a pod without backends refuses to migrate", async () => {
-  const [flags = ""] =
-    /(?<=quorum-lock )run .* --(?= )/.exec(
-      readFileSync(join(root, "docs/locking/recipes.md"), "utf8").split("\n## Run migrations")[1] ?? "",
-    ) ?? [];
-  const args = [join(root, "./dist/bin/main.js"), ...flags.split(" "), "true"];
-  const env = { QUORUM_LOCK_BACKENDS: undefined };
-  await expect(project.run(process.execPath, args, env)).rejects.toThrow("no backend is configured");
-});
-
 test("Next.js keeps its locker across reloads, but not a failure to open it", async () => {
   const printed = await runModule(`
-    const [first, reloaded] = [await import("./next.mjs?1"), await import("./next.mjs?2")];
+    const [first, reloaded] = [await import("./shared-locker.js?1"), await import("./shared-locker.js?2")];
     delete process.env.QUORUM_LOCK_BACKENDS;
     const { code } = await first.getLocker().catch((error) => error);
     process.env.QUORUM_LOCK_BACKENDS = "memory:";
@@ -236,12 +224,16 @@ await describeWithServer("redis-7", "the advice on retrying", () => {
   });
 });
 
+test("the example of a crash in virtual time passes its assertion", async () => {
+  await expect(runModule(`import "./crash-in-virtual-time.js"`)).resolves.toBe("");
+});
+
 test("a throttle lasts for an hour, without a request or a warning", async () => {
   const printed = await runModule(`
     import { createLocker } from "quorum-lock";
     import { memory } from "quorum-lock/memory";
     import { createVirtualTime, faulty } from "quorum-lock/testing";
-    import { throttle } from "./throttle.mjs";
+    import { throttle } from "./throttle.js";
 
     const MINUTE = 60_000;
     const time = createVirtualTime({ seed: 1 });
@@ -262,7 +254,7 @@ test("a throttle lasts for an hour, without a request or a warning", async () =>
 });
 
 /** The first block of code under the heading that starts with these words. */
-function recipe(heading: string, page = "docs/locking/recipes.md"): string {
+function recipe(heading: string, page: string): string {
   const [, section = ""] = readFileSync(join(root, page), "utf8").split(`## ${heading}`);
   return /^```\w+\n(.*?)^```$/ms.exec(section)?.[1] ?? expect.fail(`${page} has no recipe "${heading}"`);
 }

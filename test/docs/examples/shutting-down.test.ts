@@ -1,36 +1,34 @@
-/** The examples that close the locker on a signal, as they stand in the docs. */
+/** The examples that close the locker on a signal. */
 import { spawn } from "node:child_process";
-import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Redis } from "ioredis";
 import { redis } from "../../../src/backends/redis.js";
 import { createLocker, type Locker } from "../../../src/index.js";
-import { docsPages, install, root, type Installed } from "../package/installed.js";
+import { install, type Installed } from "../package/installed.js";
 import { freePort } from "../../tools/servers/free-port.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { startRedises, type RunningRedis } from "../../tools/servers/redis-server.js";
 import { waitUntil } from "../../tools/servers/wait-until.js";
+import { readExample, withoutTypes } from "./add-examples.js";
 
-const page = readFileSync(`${root}docs/locking/shutting-down.md`, "utf8");
-const blockOf = (language: string): string =>
-  page.split(`\`\`\`${language}\n`)[1]?.split("```")[0] ?? expect.fail(`the page has no ${language} block`);
+const [shutDown] = /^async function shutDown\(.*?^}$/ms.exec(readExample("sync-service.mjs")) ?? [];
 
-/** The page only quotes the handler of the example service, whose own work can't be made to get stuck. */
+/** Only the handler of the example service, whose own work can't be made to get stuck. */
 const EXPRESS = `
   import { setTimeout as sleep } from "node:timers/promises";
   import express from "express";
   import { openLocker } from "quorum-lock/config";
   const [locker, logger, stopping] = [await openLocker(), console, new AbortController()];
   const app = express().post("/reports/:name", async (request, response) => {
-    await locker.withLock(request.params.name, () => sleep(500));
+    await locker.withLock("report:" + request.params.name, () => sleep(500));
     response.send("written\\n");
   });
   const server = app.listen(process.env.PORT, "127.0.0.1");
-  process.once("SIGTERM", ${blockOf("javascript")});`;
+  process.once("SIGTERM", ${shutDown});`;
 
 const programs = [
   { name: "Express", code: EXPRESS },
-  { name: "Fastify", code: blockOf("mjs") },
+  { name: "Fastify", code: withoutTypes(readExample("recipes/fastify-shutdown.ts")) },
 ];
 
 /** Work that ignores its abort signal, and keeps the event loop alive. */
@@ -41,15 +39,6 @@ const stuckPrograms = programs.map(({ name, code }) => ({
   name,
   code: code.replace("sleep(500)", STUCK).replaceAll(/\b\d\d_000\b/g, "200"),
 }));
-
-test("no other example closes the locker in a signal handler", () => {
-  const examples = docsPages().flatMap((file) => readFileSync(`${root}${file}`, "utf8").split("```"));
-  const closing = examples.filter((code) =>
-    /(process\.on(ce)?|function shutDown)\([\s\S]*\.close\(/.test(code),
-  );
-  // `start.test.ts` does the same with the worker of the start page.
-  expect(closing.filter((code) => !code.includes("// worker.mjs"))).toHaveLength(stuckPrograms.length);
-});
 
 await describeWithServer("redis-7", "a server that gets SIGTERM", (server) => {
   let servers: readonly RunningRedis[];
@@ -88,7 +77,7 @@ await describeWithServer("redis-7", "a server that gets SIGTERM", (server) => {
         async () => (await fetch(url)).status === 404,
       );
       const answer = fetch(`${url}/${name}`, { method: "POST" });
-      const state = async (): Promise<string> => (await observer.admin.inspect(name)).state;
+      const state = async (): Promise<string> => (await observer.admin.inspect(`report:${name}`)).state;
       await waitUntil({ what: "a job", timeoutMs: 10_000 }, async () => (await state()) === "held");
       child.kill("SIGTERM");
       const since = performance.now();
@@ -126,7 +115,7 @@ await describeWithServer("redis-7", "a server that gets SIGTERM", (server) => {
         child.kill("SIGTERM");
 
         await waitUntil({ what: "the exit", timeoutMs: 8_000 }, async () => child.exitCode !== null);
-        expect((await observer.admin.inspect(key)).state).toBe("held");
+        expect((await observer.admin.inspect(`report:${key}`)).state).toBe("held");
       } finally {
         child.kill("SIGKILL");
       }

@@ -2,13 +2,11 @@
  * The migration recipe in docs/locking/recipes.md, with Flyway on a new database. Prisma would download its
  * engine from outside npm.
  */
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import { describe, expect, onTestFinished } from "vitest";
 import { askMysql, askPostgres, test } from "../../cli/with-servers.js";
 import { hasPrograms } from "../../tools/servers/has-programs.js";
 import { describeWithServers } from "../../tools/servers/needs.js";
-import { install, root } from "../package/installed.js";
+import { install } from "../package/installed.js";
 
 const FLYWAY = "13.13.0";
 const DEPENDENCIES = [
@@ -27,26 +25,25 @@ const POM = `<project><modelVersion>4.0.0</modelVersion>${coordinates(["test", "
 /** The user `app` starts out with permissions on its own tables only. */
 const DATABASES = {
   mariadb: {
-    scheme: "mysql",
+    backend: "mysql://app@db.internal/app?table=quorum_lock_app.quorum_lock",
+    grant: "GRANT CREATE, SELECT, INSERT, UPDATE, DELETE ON quorum_lock_app.* TO app",
     ask: askMysql,
     permit: "CREATE USER app; GRANT ALL ON app.* TO app",
     jdbc: "mariadb",
   },
   postgres: {
-    scheme: "postgres",
+    backend: "postgres://app@db.internal/app",
+    grant: "GRANT CREATE ON DATABASE app TO app",
     ask: askPostgres,
     permit: "CREATE ROLE app LOGIN; GRANT ALL ON SCHEMA public TO app",
     jdbc: "postgresql",
   },
 };
 
-const RECIPE =
-  /## Run migrations[^]*?\n## /.exec(readFileSync(join(root, "docs/locking/recipes.md"), "utf8"))?.[0] ?? "";
-
 await describeWithServers(["mariadb", "postgres"], "the migration recipe", (name) => {
   describe.runIf(hasPrograms("mvn"))("with Flyway", () => {
     test("migrates a new database once when two pods start", async ({ started }) => {
-      const { scheme, ask, permit, jdbc } = DATABASES[name];
+      const { backend, grant, ask, permit, jdbc } = DATABASES[name];
       const { url, port } = await started(name);
       const asAdministrator = url.replace(/\w+$/, "app");
       await ask(url, "CREATE DATABASE app");
@@ -57,11 +54,9 @@ await describeWithServers(["mariadb", "postgres"], "the migration recipe", (name
       await project.write("pom.xml", POM);
       await project.write("src/main/resources/db/migration/V1__orders.sql", "CREATE TABLE orders (id int);");
 
-      const steps = new RegExp(`(GRANT .*)\\n\`+\\n+\`+sh\\n(export \\w+='${scheme}:.*)`);
-      const [, grant = "", variable = ""] = steps.exec(RECIPE) ?? [];
-      const [command = ""] = /(?<=quorum-lock )run .* --(?= )/.exec(RECIPE) ?? [];
+      const run = "node node_modules/quorum-lock/dist/bin/main.js run --key migrate --wait 10m --";
       const flyway = `mvn --batch-mode -Dflyway.url=jdbc:${jdbc}://db.internal/app -Dflyway.user=app`;
-      const script = `${variable}; node node_modules/quorum-lock/dist/bin/main.js ${command} ${flyway} flyway:migrate`;
+      const script = `QUORUM_LOCK_BACKENDS='${backend}' ${run} ${flyway} flyway:migrate`;
       const pod = (): Promise<string> =>
         project.run("sh", ["-c", script.replaceAll("db.internal", `127.0.0.1:${port}`)]);
 

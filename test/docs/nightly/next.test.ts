@@ -3,7 +3,8 @@ import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { isCi } from "../../../scripts/servers.mjs";
-import { MAX_NPM_INSTALL_MS, npmInstall, root } from "../package/installed.js";
+import { readExample } from "../examples/add-examples.js";
+import { MAX_NPM_INSTALL_MS, npmInstall } from "../package/installed.js";
 import { CONFIG, SAID, SERVICE } from "../package/service.js";
 
 test.runIf(isCi())(
@@ -25,9 +26,7 @@ test.runIf(isCi())(
     await site.write("app/layout.js", layout);
     await site.write("app/page.js", `import { main } from "../service.mjs";\n${page}`);
     // The recipe from the docs must build without any backend.
-    const recipes = await readFile(join(root, "docs/locking/recipes.md"), "utf8");
-    const [, recipe = ""] = /## Next\.js.*?```ts\n(.*?)```/s.exec(recipes) ?? [];
-    await site.write("locker.ts", recipe);
+    await site.write("locker.ts", readExample("recipes/shared-locker.ts"));
     const route = `export const POST = async () => (await getLocker()).withLock("pay", () => new Response("paid"));`;
     await site.write("app/pay/route.js", `import { getLocker } from "../../locker.ts";\n${route}`);
     await site.run("node_modules/.bin/next", ["build"], {
