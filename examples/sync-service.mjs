@@ -4,8 +4,8 @@
  *
  * A sync asks the provider and then writes its answer, and no transaction can cover both steps. The guard
  * keeps the data right: it rejects an older answer once a newer sync has started, even if a replica has
- * frozen. It would do that with tokens from any counter. The lock keeps two replicas from calling the provider
- * for the same customer at once, and from getting each other's writes rejected.
+ * frozen. It would do that with tokens from any counter. The lock keeps two replicas from calling the
+ * provider for the same customer at once, and from getting each other's writes rejected.
  *
  * So if your outside call only reads, and may be repeated, a version column is enough: increment it before
  * the call, and write only if it hasn't changed since. Add a lock if overlapping calls are costly or harmful.

@@ -14,6 +14,7 @@ export function locked<Request extends FastifyRequest>(
     const left = new AbortController();
     reply.raw.once("close", () => left.abort());
     // Fastify's reply never settles if the client leaves, so `return reply.send(stream)` would keep the lock.
+    // oxlint-disable-next-line unicorn/no-thenable -- a reply already is one
     reply.then = (resolve) => void finished(reply.raw, () => resolve());
     const timeout = AbortSignal.timeout(waitMs + 1_000); // in case the lock servers don't respond
     let hasStarted = false;

@@ -1,6 +1,6 @@
 /**
- * What the lock and the guard of examples/sync-service.mjs each do. The guard keeps the plans right, even with
- * tokens from a plain counter. The lock keeps two syncs from overlapping, so that neither is wasted.
+ * What the lock and the guard of examples/sync-service.mjs each do. The guard keeps the plans right, even
+ * with tokens from a plain counter. The lock keeps two syncs from overlapping, so that neither is wasted.
  */
 import { expect, onTestFinished, test, vi } from "vitest";
 import { startCustomers } from "../../docs/examples/customers.js";

@@ -1,4 +1,4 @@
-/** The handler wrappers for Express and Fastify, and the mistakes that they avoid, with clients that leave. */
+/** The wrappers for Express and Fastify, and the mistakes that they avoid, with clients that leave. */
 import { once } from "node:events";
 import { createServer, request, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -20,7 +20,7 @@ const until = (condition: () => unknown): Promise<unknown> =>
   vi.waitUntil(condition, { timeout: 20_000, interval: 5 });
 
 /** Serves routes whose handlers run until the test ends them. `addRoute` adds /cart to Express. */
-async function startShop(framework: Framework, { waitMs = 60_000, addRoute = (_: Shop) => {} } = {}) {
+async function startShop(framework: Framework, { waitMs = 60_000, addRoute = (_shop: Shop) => {} } = {}) {
   const locker = createLocker({ backends: [memory()] });
   const handlers: { finish(): void; fail(error: Error): void }[] = [];
   const errors: unknown[] = [];
