@@ -13,7 +13,7 @@ import { startRedis } from "../../tools/servers/redis-server.js";
 import { respCall } from "../../tools/servers/resp-call.js";
 import type { RunningServer } from "../../tools/servers/running-server.js";
 import { startPostgres } from "../../tools/servers/start-sql.js";
-import { install, root, type Installed } from "../package/installed.js";
+import { install, type Installed } from "../package/installed.js";
 import { addExamples } from "./add-examples.js";
 
 const DEADLINE_MS = 30_000;
@@ -34,8 +34,7 @@ beforeAll(async () => {
   await addExamples(project, ["recipes/bullmq"], (code) =>
     code.replace("{ connection }", "{ connection, stalledInterval: 100 }"),
   );
-  await project.write("retry.mts", recipe("Retrying", "docs/reference/errors.md").replace("30_000", "0"));
-  await project.tsc(["--module", "nodenext", "--target", "es2023", "--noCheck", "retry.mts"]);
+  await addExamples(project, ["retry"], (code) => code.replace("30_000", "0"));
   await project.write("host.mjs", readFileSync(new URL("recipe-host.mjs", import.meta.url), "utf8"));
 });
 afterAll(() => project?.remove());
@@ -203,7 +202,7 @@ await describeWithServer("redis-7", "the advice on retrying", () => {
       import { Redis } from "ioredis";
       import { createLocker } from "quorum-lock";
       import { redis } from "quorum-lock/redis";
-      import { runOrDefer } from "./retry.mjs";
+      import { runOrDefer } from "./retry.js";
 
       const client = new Redis("${server.url}");
       const locker = createLocker({ backends: [redis(client)] });
@@ -252,12 +251,6 @@ test("a throttle lasts for an hour, without a request or a warning", async () =>
   `);
   expect(printed).toBe(`${JSON.stringify({ first: true, wasIdle: true, early: false, late: true })}\n`);
 });
-
-/** The first block of code under the heading that starts with these words. */
-function recipe(heading: string, page: string): string {
-  const [, section = ""] = readFileSync(join(root, page), "utf8").split(`## ${heading}`);
-  return /^```\w+\n(.*?)^```$/ms.exec(section)?.[1] ?? expect.fail(`${page} has no recipe "${heading}"`);
-}
 
 function runModule(code: string): Promise<string> {
   return project.run(process.execPath, ["--input-type=module", "--eval", code]);
