@@ -21,7 +21,7 @@ await describeWithAllServers([...QUORUM, "postgres"], "from a fresh clone,", () 
     expect(steps).toContain(withDocker);
 
     expect(await shell(steps.replace(withDocker, withoutDocker))).toMatch(
-      /^Added 20 to 100, with token \d+$/m,
+      /^Holding report:daily, with fencing token \d+$.*^Importing page 3$.*^Added 20 to 100, with token \d+$/ms,
     );
     // The second line runs the core tests, as CI does.
     expect(await shell(`cd ${clone}\n${inClone.split("\n")[0]}`)).toContain("but is rejected");
