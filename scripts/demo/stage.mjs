@@ -13,7 +13,7 @@ import pg from "pg";
 import { postgresMarksSchema } from "quorum-lock/guard/postgres";
 import { signal as sendSignal, startGuarded } from "../../test/tools/servers/guarded-process.mjs";
 import { compile } from "../compile.mjs";
-import { prepareServers } from "../servers.mjs";
+import { CONTAINERS_FIRST, prepareServers } from "../servers.mjs";
 import { lineOf } from "./narration.mjs";
 
 const SERVERS = ["redis-7", "etcd-3.5", "memcached-1.6.38", "postgres"];
@@ -30,7 +30,7 @@ export async function findServers() {
   console.log("Finding the servers (downloads stay in .cache/servers):");
   const report = () => console.log(`  still working after ${Math.round(process.uptime())} s`);
   const progress = setInterval(report, PROGRESS_MS);
-  return prepareServers(SERVERS).finally(() => clearInterval(progress));
+  return prepareServers(SERVERS, CONTAINERS_FIRST).finally(() => clearInterval(progress));
 }
 
 /** Starts the servers and calls `play`. Everything has stopped by the time this resolves or rejects. */
