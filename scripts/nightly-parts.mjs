@@ -24,8 +24,8 @@ const KINDS = list("test/stores/kinds")
 
 /** A file belongs to the first part that matches it. The last part matches every file. */
 const PATTERNS = {
-  conformance: /^test\/stores\/(nightly\/)?conformance\./,
-  faults: /^test\/stores\/(nightly\/)?faults\./,
+  conformance: /^test\/stores\/conformance\./,
+  faults: /^test\/stores\/faults\./,
   // The first keeps both cores busy, and the second measures rates.
   volume: /^test\/stores\/nightly\/(cleanup|many-keys)\./,
   fleet: /^test\/stores\/nightly\/(overload|idle-candidates)\./,
@@ -33,8 +33,7 @@ const PATTERNS = {
   logins: /^test\/stores\/nightly\/logins\./,
   exit: /^test\/stores\/nightly\/exit\./,
   "condition-rules": /\/nightly\/condition-rules\./,
-  adapters:
-    /^test\/stores\/(consul|etcd|memcached|mongodb|mysql|zookeeper|nightly)\/(?!deployment|examples|recipes|waiting)/,
+  adapters: /^test\/stores\/(consul|etcd|memcached|mongodb|mysql|zookeeper|nightly|format|options)\b/,
   stores: /^test\/stores\//,
   patroni: /^test\/chaos\/patroni\//,
   clusters: /^test\/chaos\/clusters\//,
@@ -44,7 +43,7 @@ const PATTERNS = {
   exhaustive: /^test\/exhaustive\//,
   specification: /^test\/docs\/specification\/|\/specification-rules\./,
   "planted-bugs": /^test\/planted\/nightly\/mutants\./,
-  properties: /^test\/properties\/(?!slow|.*each-request)/,
+  properties: /^test\/properties\/(?!slow)/,
   "each-request": /^test\/properties\//,
   "property-rules": /\/nightly\/(property|run)-rules\./,
   "other-rules": /\/nightly\/\w+-rules\./,
@@ -84,8 +83,6 @@ export function runsOf(part) {
  * @param {string} kind
  */
 function driverRun(kind) {
-  const pattern = new RegExp(
-    `^test/stores/(nightly/)?(${kind}/(nightly/)?)?(faults|clients|deployment|node-redis|versions)\\.`,
-  );
+  const pattern = new RegExp(`^test/stores/(${kind}/)?(faults|clients|deployment|node-redis)\\.`);
   return { kind, files: FILES.filter((file) => pattern.test(file)) };
 }

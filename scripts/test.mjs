@@ -1,32 +1,25 @@
 /**
- * `npm test`: the core tests, on Redis, etcd, memcached and PostgreSQL.
+ * `npm test`: the core tests, on Redis, etcd, memcached and PostgreSQL. So does `npx vitest run`.
  * `npm run test:rest`: tests on other real servers, mostly PostgreSQL, and CPU-heavy tests.
  * `npm run test:nightly`: the full suite on every server and more versions, plus chaos, peers and the site.
  * `npm run test:nightly -- chaos`: one part of it. See nightly-parts.mjs.
  * `npm test -- test/stores/redis`: the files of one folder. Arguments go to vitest.
  */
 import { spawn } from "node:child_process";
-import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { copyWithNewestDrivers } from "./newest-drivers.mjs";
 import { NIGHTLY_PARTS, runsOf } from "./nightly-parts.mjs";
 import { runtime } from "./runtimes.mjs";
 import { dueServers, isCi, prepareServers } from "./servers.mjs";
-import { coreServers } from "./servers/recipes.mjs";
+import { printSummaryAtExit } from "./test-summary.mjs";
 
 /** How many vitest processes of a nightly part run at once. They mostly wait for their servers. */
 const RUNS_AT_ONCE = 3;
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 const [first, ...others] = process.argv.slice(2);
-const scratch = mkdtempSync(join(tmpdir(), "quorum-lock-tests-"));
-process.env.QUORUM_LOCK_SUMMARY = scratch;
-process.once("exit", () => {
-  printSummary();
-  rmSync(scratch, { recursive: true });
-});
+const scratch = printSummaryAtExit();
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.once(signal, () => process.exit(130));
 useCertificatesForNpmOnly();
 // Only the core tests are known to need no extras.
@@ -35,39 +28,35 @@ process.exitCode = (await runChosen()) ? 0 : 1;
 
 async function runChosen() {
   switch (first) {
-    case undefined:
-      return (await findServers([...coreServers.keys()])) && vitest(["core:*"], []);
     case "--rest":
       return runRest();
     case "--nightly":
       return runNightly();
     default:
-      // When specific files are named, their tests fetch the servers that they need.
-      return vitest([], [first, ...others]);
+      return vitest(process.argv.slice(2));
   }
 }
 
 async function runRest() {
   if (!(await findServers(dueServers(false))) || !(await buildOnce())) return false;
-  const passed = await vitest(["rest:*"], others);
+  const passed = await vitest(["--project=rest:*", ...others]);
   return (!isCi() || (await run(["scripts/test-newest-node.mjs"]))) && passed;
 }
 
 async function runNightly() {
   process.env.QUORUM_LOCK_RANDOM_SEEDS = "1";
-  const projects = ["core:*", "rest:*", "nightly:*", "site"];
   if (!others.every((part) => NIGHTLY_PARTS.includes(part))) {
     console.log(
       `Passing the arguments to vitest, since they aren't among the parts: ${NIGHTLY_PARTS.join(", ")}`,
     );
-    return vitest(projects, others);
+    return vitest(["--mode=nightly", ...others]);
   }
   if (!(await findServers(dueServers(true))) || !(await buildOnce())) return false;
 
   let passed = true;
   for (const part of others.length > 0 ? others : NIGHTLY_PARTS) {
     const startedMs = performance.now();
-    const hasPassed = await runPart(part, part === "oldest-drivers" ? ["oldest clients"] : projects);
+    const hasPassed = await runPart(part);
     const minutes = ((performance.now() - startedMs) / 60_000).toFixed(1);
     console.log(`The part ${part} ${hasPassed ? "passed" : "FAILED"} after ${minutes} minutes.`);
     passed &&= hasPassed;
@@ -75,7 +64,7 @@ async function runNightly() {
   return passed;
 }
 
-async function runPart(part, projects) {
+async function runPart(part) {
   if (part === "newest-node") return run(["scripts/test-newest-node.mjs", "--nightly"]);
 
   const where = {};
@@ -86,6 +75,7 @@ async function runPart(part, projects) {
     copyWithNewestDrivers(root, where.cwd);
   }
 
+  const flags = ["--mode=nightly", ...(part === "oldest-drivers" ? ["--project=oldest clients"] : [])];
   const todo = runsOf(part).values();
   const results = [];
   const work = async () => {
@@ -93,7 +83,7 @@ async function runPart(part, projects) {
       const env = kind === undefined ? {} : { QUORUM_LOCK_KIND: kind, VITEST_MAX_WORKERS: "1" };
       // Not every shared file has tests for every kind.
       const args = kind === undefined ? files : [...files, "--passWithNoTests"];
-      results.push(await vitest(projects, args, { ...where, env: { ...process.env, ...env } }));
+      results.push(await vitest([...flags, ...args], { ...where, env: { ...process.env, ...env } }));
     }
   };
   await Promise.all(Array.from({ length: RUNS_AT_ONCE }, work));
@@ -104,38 +94,6 @@ async function runPart(part, projects) {
 async function findServers(names) {
   console.log("Finding the servers that the tests need (downloads stay in .cache/servers):");
   return (await prepareServers(names)) || !isCi();
-}
-
-/** See test/tools/summary.ts. */
-function printSummary() {
-  const sections = {
-    "PROPERTIES THAT HELD, with their numbers of random scenarios": joinByName(linesOf("properties")),
-    REPEATED: linesOf("repeated"),
-    // Many tests are skipped for the same reason.
-    SKIPPED: [...new Set(linesOf("skipped"))],
-    MISSING: [...new Set(linesOf("missing"))],
-    FAILED: [...new Set(linesOf("failed"))],
-  };
-  for (const [title, lines] of Object.entries(sections)) {
-    if (lines.length > 0) console.log(`\n${title}:\n${lines.map((line) => `- ${line}`).join("\n")}`);
-  }
-}
-
-function linesOf(section) {
-  const file = join(scratch, section);
-  if (!existsSync(file)) return [];
-  return readFileSync(file, "utf8")
-    .trim()
-    .split("\n")
-    .map((line) => JSON.parse(line));
-}
-
-/** Turns the lines "a: 1" and "a: 2" into "a: 1, 2". */
-function joinByName(lines) {
-  const values = new Map();
-  for (const [name, value] of lines.map((line) => line.split(": ")))
-    values.set(name, [...(values.get(name) ?? []), value]);
-  return [...values].map(([name, all]) => `${name}: ${all.sort().join(", ")}`);
 }
 
 /**
@@ -156,10 +114,8 @@ async function buildOnce() {
   return run(["scripts/build.mjs"]);
 }
 
-/** Runs projects of vitest.config.ts. */
-function vitest(projects, args, options) {
-  const chosen = projects.flatMap((name) => ["--project", name]);
-  return run(["node_modules/vitest/vitest.mjs", "run", ...chosen, ...args], options);
+function vitest(args, options) {
+  return run(["node_modules/vitest/vitest.mjs", "run", ...args], options);
 }
 
 /** Resolves to whether the script exited with 0. */

@@ -18,7 +18,7 @@ export const TESTED_SERVERS = {
   sqlite: { title: "SQLite", versions: [], clients: ["libsql", "better-sqlite3"] },
   etcd: { title: "etcd", versions: ["etcd 3.4", "etcd 3.5"], clients: ["etcd3"] },
   memcached: { title: "memcached", versions: ["memcached 1.6.18", "memcached 1.6.38"], clients: ["memjs"] },
-  consul: { title: "Consul", versions: ["Consul 1.8.7"], clients: [] },
+  consul: { title: "Consul", versions: ["Consul 1.7.3", "Consul 1.8.7"], clients: [] },
   zookeeper: {
     title: "ZooKeeper",
     versions: ["ZooKeeper 3.8", "ZooKeeper 3.9"],

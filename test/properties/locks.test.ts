@@ -1,4 +1,4 @@
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { fc } from "../tools/fast-check.js";
 import { violationsOf } from "./properties.js";
 import { itHoldsInRandomScenarios } from "./random.cases.js";
@@ -7,6 +7,7 @@ import { report } from "./report.js";
 import { play } from "./world/play.js";
 
 itHoldsInRandomScenarios("locks", 300);
+describe("in more scenarios", { tags: ["nightly"] }, () => itHoldsInRandomScenarios("locks", 5_000));
 
 // Random scenarios rarely get here.
 test("a last attempt that the end of the wait cuts short doesn't blame a quarantined minority for a held lock", async () => {

@@ -1,9 +1,12 @@
 /** The scenarios in which a wrong answer is likeliest. Random ones are too slow for CI, and run at night. */
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { violationsOf } from "./properties.js";
+import { itHoldsInRandomScenarios } from "./random.cases.js";
 import { report } from "./report.js";
 import type { TimedFault } from "./scenario.js";
 import { play } from "./world/play.js";
+
+describe("in random scenarios", { tags: ["nightly"] }, () => itHoldsInRandomScenarios("reads", 500));
 
 const MISSES_THE_THIRD: TimedFault = { fault: "lost requests", servers: [2], forMs: 20_000, at: "call" };
 

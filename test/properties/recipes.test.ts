@@ -1,9 +1,10 @@
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { violationsOf } from "./properties.js";
 import { itHoldsInRandomScenarios } from "./random.cases.js";
 import { play } from "./world/play.js";
 
 itHoldsInRandomScenarios("recipes", 100);
+describe("in more scenarios", { tags: ["nightly"] }, () => itHoldsInRandomScenarios("recipes", 1_500));
 
 // Random scenarios rarely get here.
 test("a release may count a server that a second, shorter crash has brought back", async () => {

@@ -1,6 +1,6 @@
 import { itConforms } from "./every/conformance.js";
-import { dayStores, describeStore } from "./every/store.js";
+import { chosenStores, describeStore } from "./every/store.js";
 
-for (const store of await dayStores("conformance")) {
+for (const store of await chosenStores()) {
   await describeStore(store, "conformance", () => itConforms(store));
 }

@@ -1,6 +1,6 @@
 import { itsExampleRuns } from "./every/example.js";
-import { dayStores, describeStore } from "./every/store.js";
+import { chosenStores, describeStore } from "./every/store.js";
 
-for (const store of await dayStores("example")) {
+for (const store of await chosenStores()) {
   if (store.example !== undefined) await describeStore(store, "example", () => itsExampleRuns(store));
 }

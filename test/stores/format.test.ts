@@ -1,6 +1,102 @@
-import { itKeepsItsFormat } from "./every/format.js";
-import { dayStores, describeStore } from "./every/store.js";
+/**
+ * Pins what a store keeps on its server. If one of these tests fails, this version and the last one may hold
+ * the same lock at once. The samples are not snapshots, on purpose: see "Change the stored format" in
+ * CONTRIBUTING.md.
+ */
+import { readFile } from "node:fs/promises";
+import { expect } from "vitest";
+import { parse } from "yaml";
+import { nameWithoutKind } from "../../src/core/errors/backend-name.js";
+import { resolveList } from "../../src/core/options/list.js";
+import { listOf, stampOf } from "../../src/core/protocol/stamp.js";
+import { withServer } from "../../src/core/store/address.js";
+import { openSession } from "../../src/core/store/session.js";
+import { acquire, DEPLOYMENT, eventually, expectFault, grant, test } from "../tools/kit.js";
+import { HOUR_MS, mapTexts, placeholdersOf, type Data, type OpenRaw } from "./every/sample.js";
+import { chosenStores, describeStore, start, type After, type StoreOfKind } from "./every/store.js";
 
-for (const store of await dayStores("deployment")) {
+const SETTINGS = { ...DEPLOYMENT, maxValidityMs: 30_000, quarantineMs: 33_000, tokenRetentionMs: HOUR_MS };
+const OWNER = "5ec2e7~3600000:web-1";
+const MARK = { key: "held", token: 42 };
+
+function itKeepsItsFormat(store: StoreOfKind): void {
+  test("writes exactly what its sample shows", async ({ after }) => {
+    const { sample, raw, backend, address, stamp, session, counter, mask } = await setUp(store, after);
+    // The id of a list of several servers is a hash of these.
+    expect(withServer(backend.address, nameWithoutKind(backend))).toBe(address);
+
+    await eventually("the table exists", () => session.status());
+    const { incarnation } = (await session.status()).identity;
+    await session.writeStamp({ incarnation, stamp, skipsQuarantine: true });
+    await grant(session, "held", { owner: OWNER, ttlMs: HOUR_MS });
+    await session.raiseCounter("counted", BigInt(counter));
+    await raw.guard?.setUp?.();
+    await raw.guard?.pass(MARK);
+
+    expect(mask(await raw.dump())).toEqual(sample);
+  });
+
+  test("honors the lock, the counter and the mark in its sample", async ({ after, locker }) => {
+    const { sample, raw, backend, session, counter, fill } = await setUp(store, after);
+    await raw.load(fill(sample));
+    const client = locker({ backends: [backend] });
+
+    expect(await session.peek()).toMatchObject({ kind: "in-service" });
+    expect(await client.withLock("counted", ({ token }) => token)).toBe(counter + 1);
+
+    expect(await acquire(session, "held")).toMatchObject({ kind: "held" });
+    const { lock } = await session.inspect("held");
+    expect(Math.round(Number(lock?.remainingMs) / HOUR_MS)).toBe(1);
+    expect(await session.release("held", OWNER)).toBe("released");
+
+    if (raw.guard === undefined) return;
+    await expect(raw.guard.pass({ ...MARK, token: 41 })).rejects.toMatchObject({ code: "STALE_TOKEN" });
+  });
+
+  test("changes nothing on a server whose metadata record only a newer version can read", async ({
+    after,
+  }) => {
+    const { sample, raw, session, counter, fill, mask } = await setUp(store, after);
+    const newer = mapTexts(sample, (text) => text.replace("ql1 ", "ql2 "));
+    await raw.load(fill(newer));
+
+    for (const request of [
+      () => acquire(session, "counted"),
+      () => session.forceRelease("held"),
+      () => session.raiseCounter("new", BigInt(counter)),
+      () => session.quarantine(),
+    ]) {
+      await expectFault(request(), "BACKEND_METADATA_MISMATCH", /newer version/);
+    }
+    expect(mask(await raw.dump())).toEqual(newer);
+  });
+}
+
+/**
+ * An empty server, and a backend with the default options, because the default names are part of the format.
+ */
+async function setUp(store: StoreOfKind, after: After) {
+  const server = await start(store);
+  after(() => server.stop());
+  const { openRaw } = (await import(`./format/${store.kind}.ts`)) as { readonly openRaw: OpenRaw };
+  const raw = await openRaw(server, after);
+
+  const backend = store.fromUrl?.(server.url, after) ?? expect.fail("the store has no fromUrl");
+  const list = resolveList([backend], { listId: undefined, quorum: 1, restartGuard: "on" });
+  const stamp = stampOf(listOf({ ...SETTINGS, list }), ["f00d", "cafe"]);
+  const session = openSession(backend, { ...SETTINGS, list }, { newId: () => "c0ffee" });
+  after(() => session.close());
+
+  const file = await readFile(new URL(`./format/${store.kind}.yaml`, import.meta.url), "utf8");
+  const { data: sample, ...parsed } = parse(file) as { readonly address: string; readonly data: Data };
+  const address = parsed.address.replace("<port>", String(server.port)).replace("<dir>", server.dir);
+
+  const nowMs = Date.now();
+  // Ahead of the clock, so that the next token depends on it.
+  const counter = (nowMs + 2 * HOUR_MS) * 1_000;
+  return { sample, raw, backend, address, stamp, session, counter, ...placeholdersOf(raw, server, nowMs) };
+}
+
+for (const store of await chosenStores()) {
   await describeStore(store, "deployment", () => itKeepsItsFormat(store));
 }

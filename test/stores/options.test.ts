@@ -1,7 +1,7 @@
 import { itSurvivesOneDifferingOption, loadOptionTable } from "./every/options.js";
-import { dayStores, describeStore } from "./every/store.js";
+import { chosenStores, describeStore } from "./every/store.js";
 
-for (const store of await dayStores("deployment")) {
+for (const store of await chosenStores()) {
   const table = await loadOptionTable(store);
   await describeStore(store, "deployment", () => itSurvivesOneDifferingOption(store, table));
 }

@@ -1,4 +1,4 @@
-/** What must not get lost in a long log. `scripts/test.mjs` prints it last. */
+/** What must not get lost in a long log. `scripts/test-summary.mjs` prints it last. */
 import { appendFileSync } from "node:fs";
 import { join } from "node:path";
 

@@ -6,7 +6,6 @@ import { MAINTENANCE_BUGS } from "../maintenance-bugs.js";
 import { failedWith } from "../run-planted.js";
 
 test.for(Object.entries(MAINTENANCE_BUGS))("a world goes wrong if %s", async ([, edits]) => {
-  expect(await failedWith(edits, ["test/simulation/nightly/maintenance.test.ts", "--bail=1"])).not.toEqual(
-    [],
-  );
+  const only = ["test/simulation/slow/maintenance.test.ts", "--mode=nightly", "--bail=1"];
+  expect(await failedWith(edits, only)).not.toEqual([]);
 });

@@ -6,7 +6,7 @@ import { acquire, ALICE, DEPLOYMENT, expectFault, grant, putInService } from "..
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { ask, backendOn, keysOn, test } from "./kit.js";
 
-await describeWithServer("consul", "what is stored in Consul", () => {
+await describeWithServer("consul-1.7", "what is stored in Consul", () => {
   test("foreign values are refused and not changed", async ({ place, session }) => {
     const opened = session(backendOn(place));
     await putInService(opened);

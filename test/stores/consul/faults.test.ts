@@ -18,7 +18,7 @@ const MASTER = "11111111-2222-3333-4444-555555555555";
 /** Requests without a token are the master's, so that the test server can be asked whether it is ready. */
 const ACL = `acl { enabled = true default_policy = "deny" tokens { master = "${MASTER}" default = "${MASTER}" } }`;
 
-await describeWithServer("consul", "what Consul refuses", () => {
+await describeWithServer("consul-1.7", "what Consul refuses", () => {
   test("unknown tokens and missing permissions have distinct errors, and the documented permissions suffice", async ({
     consulServer,
     session,
@@ -86,7 +86,7 @@ async function tokenFor(server: { readonly port: number }, rules: string): Promi
   return (JSON.parse(text) as { SecretID: string }).SecretID;
 }
 
-await describeWithServer("consul", "a server that is not Consul, or is unhealthy", () => {
+await describeWithServer("consul-1.7", "a server that is not Consul, or is unhealthy", () => {
   test("a request is not repeated when its connection breaks, and its effect is unknown", async ({
     session,
     after,

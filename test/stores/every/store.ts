@@ -4,7 +4,6 @@
  */
 import { describe } from "vitest";
 import type { ServerName } from "../../../scripts/servers.mjs";
-import { nightlyServers } from "../../../scripts/servers/recipes.mjs";
 import type { Backend } from "../../../src/core/store/backend.js";
 import { KINDS } from "../../../src/config/kinds.js";
 import type { Expiries } from "../../conformance/expiries.js";
@@ -29,7 +28,7 @@ export interface Address {
 }
 
 /**
- * "deployment": the tests of `deployment.ts`, `format.ts` and `options.ts`, which need to run on only one
+ * "deployment": `deployment.test.ts`, `format.test.ts` and `options.test.ts`, which need to run on only one
  * variant of each kind.
  */
 export type List = "conformance" | "faults" | "waiting" | "recipes" | "example" | "deployment";
@@ -162,28 +161,15 @@ export async function storesOf(kinds: readonly string[]): Promise<readonly Store
   return modules.flatMap(({ stores }, i) => stores.map((store) => ({ ...store, kind: kinds[i] ?? "" })));
 }
 
-/** The stores for a list's file in `test/stores`. */
-export async function dayStores(list: List): Promise<readonly StoreOfKind[]> {
-  return (await chosenStores()).filter((store) => runsByDay(store, list));
-}
-
-/** The other stores, for the list's file in `test/stores/nightly`. */
-export async function nightlyStores(list: List): Promise<readonly StoreOfKind[]> {
-  return (await chosenStores()).filter((store) => !runsByDay(store, list));
-}
-
-function runsByDay({ runs, server }: Store, list: List): boolean {
-  if (server !== undefined && nightlyServers.has(server)) return false;
-  return runs === "conformance by day" ? list === "conformance" : runs !== undefined;
-}
-
 /** Registers the tests of a list for a store, unless QUORUM_LOCK_KIND names another kind. */
 export async function describeStore(store: StoreOfKind, list: List, define: () => void): Promise<void> {
   if (store.lists?.includes(list) === false) return;
   if ((process.env["QUORUM_LOCK_KIND"] ?? store.kind) !== store.kind) return;
   const title = `${store.kind}: ${list}${store.variant === undefined ? "" : `, ${store.variant}`}`;
-  if (store.server === undefined) describe(title, define);
-  else await describeWithServer(store.server, title, define);
+  const { runs, server } = store;
+  const runsInCi = runs === "day" || (runs === "conformance by day" && list === "conformance");
+  if (server === undefined) describe(title, { tags: runsInCi ? [] : ["nightly"] }, define);
+  else await describeWithServer(runsInCi ? server : { nightly: server }, title, define);
 }
 
 export function start({ start: own, server, args = [] }: Store): Promise<Running> {

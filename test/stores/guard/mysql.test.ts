@@ -1,4 +1,284 @@
-import { describeMysqlGuard } from "./mysql.cases.js";
+import mysql from "mysql2/promise";
+import callbackMysql from "mysql2";
+import oldestMysql from "mysql2-3.0";
+import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
+import { NoTransactionError } from "../../../src/core/errors/errors.js";
+import { checkMysqlToken, mysqlGuard, mysqlMarksSchema } from "../../../src/guard/mysql.js";
+import { describeWithServers } from "../../tools/servers/needs.js";
+import type { RunningServer } from "../../tools/servers/running-server.js";
+import { isMariadb, startMysql } from "../../tools/servers/start-sql.js";
+import { checkInMysql, DATA_TABLES, NEEDS_TABLE, settled, testSqlGuard } from "./sql.js";
+import { mysqlDriver, testGuardedTransaction } from "./transaction.cases.js";
 
-await describeMysqlGuard("mariadb");
-await describeMysqlGuard("mysql-8.4");
+const LEVELS = ["READ UNCOMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"] as const;
+/** After a deadlock or a change since the snapshot the transaction has to run again. */
+const RETRYABLE = new Set([1213, 1020]);
+
+/** What is left of a result in an ORM that hides the server's status. */
+const onlyRows = ([rows]: readonly unknown[]): unknown => (Array.isArray(rows) ? rows : []);
+
+await describeWithServers(["mariadb", "mariadb-11.8", "mysql-8.4", "mysql-9"], "checkMysqlToken", (name) => {
+  let server: RunningServer;
+  let pool: mysql.Pool;
+  const opened: mysql.Connection[] = [];
+  beforeAll(async () => {
+    server = await startMysql(name, { args: ["--innodb-flush-log-at-trx-commit=2"] });
+    pool = mysql.createPool({ uri: server.url, connectionLimit: 2 });
+    await pool.query(mysqlMarksSchema());
+    for (const sql of DATA_TABLES) await pool.query(sql);
+  });
+  afterEach(async () => {
+    await Promise.all(opened.splice(0).map((connection) => connection.end().catch(() => undefined)));
+  });
+  afterAll(async () => {
+    await pool?.end();
+    await server?.stop();
+  });
+
+  async function connect(options: mysql.ConnectionOptions = {}): Promise<mysql.Connection> {
+    const connection = await mysql.createConnection({ uri: server.url, ...options });
+    connection.on("error", () => undefined);
+    opened.push(connection);
+    return connection;
+  }
+
+  const { markOf, inTransaction } = testSqlGuard<mysql.Connection>({
+    name: "checkMysqlToken",
+    levels: LEVELS,
+    holderWrites: 120,
+    guard: checkInMysql,
+    connect,
+    oddConnections: async () => {
+      const connection = await connect({ charset: "latin1_swedish_ci" });
+      await connection.query("SET SESSION sql_mode = 'NO_BACKSLASH_ESCAPES,ANSI_QUOTES'");
+      return [connection];
+    },
+    destroy: (connection) => connection.destroy(),
+    begin: async (connection, level) => {
+      await connection.query(`SET TRANSACTION ISOLATION LEVEL ${level}`);
+      await connection.query("START TRANSACTION");
+    },
+    rows: async (sql, connection) => (await (connection ?? pool).query(sql))[0] as { token: string }[],
+    keyIs: (key) => `k = x'${Buffer.from(key).toString("hex")}'`,
+    isRetryable: (error) => RETRYABLE.has(Number(Reflect.get(Object(error), "errno"))),
+    waiting: () => waiting(1),
+    oldSnapshot(level, firstStatement) {
+      // Only this server has innodb_snapshot_isolation on by default. The others lock the newest version of
+      // a row.
+      if (name !== "mariadb-11.8") return undefined;
+      const hasSnapshot =
+        level === "SERIALIZABLE" || (level === "REPEATABLE READ" && firstStatement === "read");
+      return hasSnapshot ? "ER_CHECKREAD" : undefined;
+    },
+    firstMarksCollide: true,
+    defaultSchema: "test",
+    otherSchema: { table: "locks.my_marks", quoted: "locks.my_marks", create: "CREATE DATABASE locks" },
+  });
+
+  describe("a guarded transaction", () =>
+    testGuardedTransaction(mysqlDriver(callbackMysql, "promises"), () => server.url));
+
+  test("a user with access to a second database must name its table, even if it can't see another", async ({
+    onTestFinished,
+  }) => {
+    for (const service of ["shop", "billing"]) {
+      await pool.query(`CREATE DATABASE ${service}`);
+      await pool.query(`CREATE USER ${service} IDENTIFIED BY 'Secret-1'`);
+      await pool.query(`GRANT ALL ON ${service}.* TO ${service}`);
+    }
+    const open = (service: string): mysql.Pool => {
+      const own = mysql.createPool(`mysql://${service}:Secret-1@127.0.0.1:${server.port}/${service}`);
+      onTestFinished(() => own.end());
+      return own;
+    };
+    const [shop, stale] = [mysqlGuard(open("shop")), { key: "account:7", token: 33 }];
+    await shop.createTable();
+    await shop.query({ ...stale, token: 34 }, "DO 1");
+    await pool.query("CREATE TABLE shop.accounts (balance int)");
+    await pool.query("GRANT UPDATE ON shop.accounts TO billing");
+
+    const billing = open("billing");
+    await expect(mysqlGuard(billing).createTable()).rejects.toMatchObject(NEEDS_TABLE);
+    // A migration creates the second table anyway.
+    await billing.query(mysqlMarksSchema());
+    await expect(mysqlGuard(billing).createTable()).rejects.toMatchObject(NEEDS_TABLE);
+    await expect(mysqlGuard(billing).query(stale, "DO 1")).rejects.toMatchObject(NEEDS_TABLE);
+    for (const options of [undefined, {}, { table: "quorum_lock_marks" }]) {
+      await expect(checkMysqlToken(billing, stale, options as never)).rejects.toMatchObject({
+        code: "INVALID_OPTION",
+        option: "table",
+      });
+    }
+
+    const table = "shop.quorum_lock_marks";
+    await pool.query(`GRANT SELECT, INSERT, UPDATE ON ${table} TO billing`);
+    await mysqlGuard(billing, { table }).createTable();
+    await expect(mysqlGuard(billing, { table }).query(stale, "DO 1")).rejects.toMatchObject({
+      highest: 34,
+    });
+  });
+
+  test("an empty database named test, which a stock MariaDB shows to everyone, is no second database", async ({
+    onTestFinished,
+  }) => {
+    const stock = await startMysql(name, {});
+    onTestFinished(() => stock.stop());
+    const admin = await connect({ uri: stock.url });
+    await admin.query("CREATE DATABASE app");
+    const app = mysql.createPool({ uri: stock.url.replace(/\/test\b(?!.*\/)/, "/app") });
+    onTestFinished(() => app.end());
+
+    await mysqlGuard(app).createTable();
+    await admin.query("CREATE TABLE test.accounts (balance int)");
+    await expect(mysqlGuard(app).createTable()).rejects.toMatchObject(NEEDS_TABLE);
+  });
+
+  test("refuses outside of a transaction", async () => {
+    const connection = await connect();
+    for (const resource of [connection, pool]) {
+      await expect(checkInMysql(resource, { key: "outside", token: 1 })).rejects.toThrow(NoTransactionError);
+    }
+    await connection.query("SET autocommit = 0");
+    await checkInMysql(connection, { key: "outside", token: 2 });
+    await connection.query("ROLLBACK");
+    expect(await markOf("outside")).toBe(1);
+  });
+
+  test.for(["query", "execute"] as const)(
+    "refuses outside of a transaction if an ORM hides the server's status, and uses %s",
+    async (method) => {
+      const connection = await connect();
+      const orm = {
+        query: (sql: string) =>
+          (method === "query" ? connection.query(sql) : connection.execute(sql)).then(onlyRows),
+      };
+      await expect(checkInMysql(orm, { key: method, token: 1 })).rejects.toThrow(NoTransactionError);
+
+      await connection.query("START TRANSACTION");
+      await checkInMysql(orm, { key: method, token: 2 });
+      await connection.query("COMMIT");
+      expect(await markOf(method)).toBe(2);
+    },
+  );
+
+  test("doesn't take a lost connection for an open transaction", async () => {
+    const connection = await connect();
+    const orm = {
+      async query(sql: string): Promise<unknown> {
+        if (sql.startsWith("RELEASE")) await connection.end();
+        return onlyRows(await connection.query(sql));
+      },
+    };
+    await expect(checkInMysql(orm, { key: "lost", token: 1 })).rejects.toThrow(/closed state/);
+  });
+
+  test("refuses every token if the mark is too high to be one", async () => {
+    await pool.query(mysqlMarksSchema({ table: "odd_marks" }));
+    await pool.query(`INSERT INTO odd_marks (k, token) VALUES ('k', ${2n ** 62n})`);
+    await expect(
+      mysqlGuard(pool, { table: "test.odd_marks" }).query({ key: "k", token: 1 }, "DO 1"),
+    ).rejects.toMatchObject({
+      code: "MARK_CORRUPT",
+    });
+  });
+
+  test.for([
+    ["the newest mysql2", callbackMysql],
+    ["the oldest mysql2", oldestMysql as unknown as typeof callbackMysql],
+  ] as const)(
+    "guards with %s, with callbacks and with promises",
+    async ([key, driver], { onTestFinished }) => {
+      const [connection, ownPool] = [driver.createConnection(server.url), driver.createPool(server.url)];
+      onTestFinished(
+        async () => void (await Promise.all([connection.promise().end(), ownPool.promise().end()])),
+      );
+
+      await expect(checkInMysql(connection, { key, token: 1 })).rejects.toThrow(NoTransactionError);
+      await mysqlGuard(ownPool, { table: "test.quorum_lock_marks" }).query({ key, token: 3 }, "DO 1");
+      for (const tx of [connection, connection.promise()]) {
+        await connection.promise().query("START TRANSACTION");
+        await checkInMysql(tx, { key, token: 3 });
+        await expect(checkInMysql(tx, { key, token: 2 })).rejects.toMatchObject({
+          code: "STALE_TOKEN",
+          highest: 3,
+        });
+        await connection.promise().query("ROLLBACK");
+      }
+    },
+  );
+
+  test.for([{ nestTables: true }, { typeCast: false }, { charset: "binary" }])(
+    "recognizes a stale token with %j",
+    async (options) => {
+      const connection = await connect(options);
+      await inTransaction({ key: "settings", token: 2 }, connection);
+      await expect(inTransaction({ key: "settings", token: 1 }, connection)).rejects.toMatchObject({
+        code: "STALE_TOKEN",
+        highest: 2,
+      });
+    },
+  );
+
+  test.runIf(isMariadb(name))(
+    "after a read, snapshot isolation rejects with 1020, and the retry as stale",
+    async () => {
+      const older = await connect();
+      const lease = { key: "snapshot", token: 1 };
+      await inTransaction(lease);
+      await older.query("SET SESSION innodb_snapshot_isolation = ON");
+      const afterRead = async (meanwhile?: () => unknown): Promise<unknown> => {
+        await older.query("START TRANSACTION");
+        await older.query("SELECT COUNT(*) FROM quorum_lock_marks");
+        await meanwhile?.();
+        return settled(checkInMysql(older, lease).finally(() => older.query("ROLLBACK")));
+      };
+
+      expect(await afterRead(() => inTransaction({ ...lease, token: 2 }))).toMatchObject({
+        errno: 1020,
+        message: expect.stringContaining("Record has changed since last read"),
+      });
+      expect(await afterRead()).toMatchObject({ code: "STALE_TOKEN", highest: 2 });
+    },
+  );
+
+  test("a suspended holder blocks newer ones for a bounded time, and the error's query finds it", async () => {
+    const [suspended, newer] = [await connect(), await connect()];
+    await suspended.query("START TRANSACTION");
+    await checkInMysql(suspended, { key: "locked", token: 1 });
+    // MySQL ignores `waitMs`.
+    const ownSeconds = isMariadb(name) ? 50 : 1;
+    await newer.query(`SET SESSION innodb_lock_wait_timeout = ${ownSeconds}`);
+    await newer.query("START TRANSACTION");
+    const guarded = (): Promise<unknown> =>
+      settled(checkInMysql(newer, { key: "locked", token: 2 }, { waitMs: 1000 }));
+    const error = await guarded();
+    expect(error).toMatchObject({ code: "GUARD_BLOCKED" });
+    const [own] = await newer.query("SELECT @@innodb_lock_wait_timeout AS own");
+    expect(own).toEqual([{ own: ownSeconds }]);
+    await newer.query("SET SESSION innodb_lock_wait_timeout = 0");
+    expect(await guarded()).toMatchObject({ code: "GUARD_BLOCKED" });
+
+    await newer.query("SET SESSION innodb_lock_wait_timeout = 50");
+    const retry = checkInMysql(newer, { key: "locked", token: 2 }, { waitMs: 50_000 });
+    await waiting(1);
+    const [waits] = await pool.query(/SELECT .*/.exec(String(error))?.[0] ?? "");
+    expect(waits).toMatchObject([{ blocking_pid: suspended.threadId }]);
+    await suspended.query("ROLLBACK");
+    await retry;
+  });
+
+  /** The server updates this table only after 100 ms without a query. */
+  async function waiting(count: number): Promise<void> {
+    await expect
+      .poll(
+        async () => {
+          const [rows] = await pool.query(
+            "SELECT COUNT(*) AS n FROM information_schema.innodb_trx WHERE trx_state = 'LOCK WAIT'",
+          );
+          return (rows as { n: number }[])[0]?.n;
+        },
+        { timeout: 5000, interval: 150 },
+      )
+      .toBe(count);
+  }
+});

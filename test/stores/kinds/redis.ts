@@ -132,7 +132,6 @@ export const stores: readonly Store[] = [
   storeWith("node-redis 6", { runs: "day", lists: ["faults"], only: "the client" }),
   storeWith("ioredis 6", {
     server: "redis-6",
-    runs: "conformance by day",
     lists: ["conformance", "faults", "waiting"],
     only: "the server",
   }),

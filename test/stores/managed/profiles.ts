@@ -151,7 +151,6 @@ export const PROFILES: readonly Profile[] = [
     sources: [
       "https://learn.microsoft.com/azure/azure-cache-for-redis/cache-configure#redis-commands-not-supported-in-azure-cache-for-redis",
     ],
-    runsInCi: true,
     async start(after) {
       const args = without(`${NOT_ON_ELASTICACHE} ACL PSYNC REPLCONF`);
       return stopped(await startRedis({ server: "redis-6", password: "access-key", args }), after);

@@ -1,4 +1,190 @@
 /** A real server that may have lost data doesn't vote until all locks that it may have lost have expired. */
-import { describeDataLoss } from "./data-loss.cases.js";
+import { expect } from "vitest";
+import { redis } from "../../../src/backends/redis.js";
+import type { Quarantined, StatusReply } from "../../../src/core/store/backend.js";
+import { DOCUMENTED_ACL as aclLines } from "../../tools/servers/documented-acl.js";
+import { describeWithServers } from "../../tools/servers/needs.js";
+import { startReplica, type RunningRedis } from "../../tools/servers/redis-server.js";
+import {
+  acquire,
+  ALICE,
+  BOB,
+  DEPLOYMENT,
+  eventually,
+  expectFault,
+  grant,
+  proposal,
+  putInService,
+  test,
+} from "../../tools/kit.js";
 
-await describeDataLoss("redis-7");
+await describeWithServers(
+  ["redis-7", "redis-6", "redis-8", "valkey-8"],
+  "a single server that loses data",
+  (serverName) => {
+    test.concurrent("is quarantined within a second after an eviction", async ({
+      server,
+      client,
+      session,
+    }) => {
+      const redisServer = await server({ server: serverName, aclLines });
+      const opened = session(redis(client(redisServer)), { quarantineMs: 60_000 });
+      await putInService(opened);
+      await grant(opened, "k", { ttlMs: 60_000 });
+      await redisServer.cli("CONFIG", "SET", "maxmemory-policy", "volatile-lru");
+      const evict = async (): Promise<void> => {
+        await redisServer.cli("SET", "victim", "v", "EX", "60");
+        await redisServer.cli("CONFIG", "SET", "maxmemory", "1");
+        await redisServer.cli("CONFIG", "SET", "maxmemory", "0");
+        expect(await redisServer.cli("EXISTS", "victim", "ql:meta")).toBe(1);
+      };
+      await evict();
+      expect((await opened.inspect("k")).lock, "evicted").toBeUndefined();
+      await eventually("a quarantine", async () => {
+        const reply = await acquire(opened, `other-${performance.now()}`, { ttlMs: 100 });
+        return reply.kind === "quarantined";
+      });
+      const { identity } = await opened.status();
+      await evict();
+      expect((await opened.status()).identity, "one that evicts all the time").toEqual(identity);
+      const secondHalf = session(redis(client(redisServer)), { quarantineMs: 180_000 });
+      expect((await secondHalf.status()).identity).not.toEqual(identity);
+    });
+
+    test.concurrent("is quarantined after a restart with its data, also for a session that inspected a key first", async ({
+      server,
+      inService,
+    }) => {
+      const redisServer = await server({ server: serverName, appendOnly: "always", aclLines });
+      const session = await inService(redisServer);
+      await grant(session, "k", { ttlMs: 1_900 });
+      await grant(session, "free", { ttlMs: 1 });
+      await redisServer.restart({ empty: false });
+      await eventually("it answers", () => session.inspect("k"));
+      expect((await acquire(session, "free", { owner: BOB })).kind).toBe("quarantined");
+    });
+
+    test.concurrent("has no fast path after a restart with its data, until its metadata record is replaced", async ({
+      server,
+      client,
+      inService,
+      after,
+    }) => {
+      const redisServer = await server({ server: serverName, appendOnly: "always", aclLines });
+      // A session would replace the record as soon as it has reconnected.
+      await (await inService(redisServer)).close();
+      const store = redis(client(redisServer)).open(DEPLOYMENT);
+      after(() => store.close());
+      const read = () => store.read([], { mayLockForMs: undefined });
+      const metadata = (await read()).metadata?.value ?? "";
+      const lock = async (key: string) =>
+        (await store.fast?.acquire({ key, owner: ALICE, ttlMs: 1_000, proposal: proposal() }, metadata))
+          ?.kind;
+      expect(await lock("before")).toBe("granted");
+
+      await redisServer.restart({ empty: false });
+      await eventually("it answers", read);
+
+      // One request per second checks the incarnation in any case, so it takes two to show that the path is
+      // closed.
+      expect([await lock("a"), await lock("b")]).toEqual([undefined, undefined]);
+    });
+
+    test.concurrent("is quarantined after a failover, and again after the failback", async ({
+      server,
+      client,
+      session,
+      after,
+    }) => {
+      const first = await server({ server: serverName, aclLines });
+      const onFirst = session(redis(client(first)));
+      await putInService(onFirst);
+      const second = await startReplica(first);
+      after(() => second.stop());
+      const before = await onFirst.status();
+
+      await second.cli("REPLICAOF", "NO", "ONE");
+      const onSecond = session(redis(client(second)));
+      await quarantined(onSecond);
+      await makeReplica(first, second);
+      await expectFault(acquire(onFirst, "k"), "BACKEND_READONLY", /read-only replica/);
+      await first.cli("REPLICAOF", "NO", "ONE");
+      const back = await quarantined(onFirst);
+      expect(back.identity.serverId, "the same process").toBe(before.identity.serverId);
+      expect(back.identity.incarnation).not.toBe(before.identity.incarnation);
+    });
+
+    test.concurrent("is quarantined when its first replica is attached, since that looks like a failover", async ({
+      server,
+      inService,
+      after,
+    }) => {
+      const first = await server({ server: serverName, aclLines });
+      const session = await inService(first);
+      const fence = await grant(session, "k");
+      const second = await startReplica(first);
+      after(() => second.stop());
+      await quarantined(session);
+      const reply = await session.extend({
+        key: "k",
+        owner: ALICE,
+        ttlMs: 15_000,
+        token: fence,
+        mayHeal: false,
+      });
+      expect(reply.kind, "what lives may go on").toBe("extended");
+    });
+
+    test.concurrent("is quarantined after a failover and back that a connected client did not notice", async ({
+      server,
+      inService,
+      after,
+    }) => {
+      const first = await server({ server: serverName, aclLines });
+      const second = await startReplica(first);
+      after(() => second.stop());
+      const session = await inService(first);
+      const metadata = await first.cli("GET", "ql:meta");
+      await eventually(
+        "the stamp is replicated",
+        async () => (await second.cli("GET", "ql:meta")) === metadata,
+      );
+      await second.cli("REPLICAOF", "NO", "ONE");
+      // Held on the first only: the second never saw it, and its data replaces that of the first.
+      await grant(session, "k");
+      await makeReplica(first, second);
+      await first.cli("REPLICAOF", "NO", "ONE");
+      expect(await first.cli("EXISTS", "ql:{:k}:l"), "the lock is lost").toBe(0);
+      await new Promise((resolve) => setTimeout(resolve, 1_100));
+      expect((await acquire(session, "k", { owner: BOB })).kind).toBe("quarantined");
+    });
+  },
+);
+
+interface Asked {
+  status(): Promise<StatusReply>;
+}
+
+/** Its status, as soon as it is connected again. */
+async function statusSoon(session: Asked): Promise<StatusReply> {
+  let status: StatusReply | undefined;
+  await eventually("an answer", async () => {
+    status = await session.status();
+  });
+  if (status === undefined) throw new Error("no answer");
+  return status;
+}
+
+async function quarantined(session: Asked): Promise<Quarantined> {
+  const status = await statusSoon(session);
+  if (status.kind !== "quarantined") throw new Error(`the status is ${status.kind}`);
+  return status;
+}
+
+async function makeReplica(of: RunningRedis, master: RunningRedis): Promise<void> {
+  await master.cli("CONFIG", "SET", "repl-diskless-sync-delay", "0");
+  await of.cli("REPLICAOF", "127.0.0.1", master.port);
+  await eventually("in sync", async () =>
+    String(await of.cli("INFO", "replication")).includes("master_link_status:up"),
+  );
+}

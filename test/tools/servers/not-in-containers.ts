@@ -1,19 +1,17 @@
 // The test files that need more than a container with one published port offers. `npm test` has none of them.
 
 const OBSTACLES: Readonly<Record<string, readonly RegExp[]>> = {
-  "its servers must reach each other on 127.0.0.1, which containers can't": [
+  "some tests' servers must reach each other on 127.0.0.1, which containers can't": [
     /\/cli\/(check|mistakes)\./,
     /\/stores\/(options|guard\/redis|managed\/services|several\/restarts)\./,
     /\/stores\/postgres\/(switchover|unconfirmed-commits)\./,
     /\/stores\/redis\/(batch|clients|connections|data-loss|faults|other-servers|review|sentinels|slow-groups)\./,
   ],
-  "it signals the server's processes, whose pids mean nothing on this host": [
+  "a test signals the server's processes, whose pids mean nothing on this host": [
     /\/postgres\/unflushed-release\./,
   ],
-  "its server reads files outside its own folder": [/\/etcd\/tokens\./],
-  "the nightly tests control their servers' disks, clocks and networks, so they don't use containers": [
-    /\/(nightly|chaos)\//,
-  ],
+  "a test's server reads files outside its own folder": [/\/etcd\/tokens\./],
+  "the nightly tests control their servers' disks, clocks and networks": [/\/(nightly|chaos)\//],
 };
 
 export function whyNotInContainers(testPath: string): string | undefined {

@@ -5,9 +5,12 @@ import { startKind, type RunningServer, type Seat } from "./running-server.js";
 import { probeTimeoutMs, type StartOptions } from "./start-options.js";
 
 /** Clients speak to `http://127.0.0.1:PORT`. */
-export async function startConsul(options: StartOptions = {}): Promise<RunningServer> {
+export async function startConsul(
+  options: StartOptions = {},
+  server: "consul" | "consul-1.7" = "consul-1.7",
+): Promise<RunningServer> {
   const { running } = await startKind({
-    server: "consul",
+    server,
     port: options.port,
     furtherPorts: 3,
     keepsData: true,

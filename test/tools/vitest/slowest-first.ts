@@ -6,7 +6,7 @@
 import { BaseSequencer, type TestSpecification } from "vitest/node";
 
 const SLOW = [
-  /\/stores\/(core\/|nightly\/)?(conditions|conformance|faults|mixed-quorum|recipes)\.test\.ts$/,
+  /\/stores\/(core\/)?(conditions|conformance|faults|mixed-quorum|recipes)\.test\.ts$/,
   /\/stores\/core\/conformance\/(etcd|memcached)\.test\.ts$/,
   /\/properties\/(slow\/)?(?!replay|time-limit)[\w-]+\.test\.ts$/,
   /\/simulation\/slow\/worlds\.test\.ts$/,

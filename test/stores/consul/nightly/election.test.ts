@@ -15,7 +15,7 @@ const ELECTION_MS = 23_000;
  */
 const BEFORE_RENEWAL_MS = 8_000;
 
-await describeWithServer("consul", "a lease with default settings", () => {
+await describeWithServer("consul-1.7", "a lease with default settings", () => {
   test("survives an election that takes a second round", async ({ consulServer, locker }) => {
     const server = await consulServer();
     const lease = await locker({ backends: [backendOn(server)] }).acquire("job");

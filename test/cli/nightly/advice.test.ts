@@ -1,3 +1,0 @@
-import { describeAdvice } from "../advice.cases.js";
-
-await describeAdvice("mysql-8.4");

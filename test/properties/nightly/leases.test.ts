@@ -1,3 +1,0 @@
-import { itHoldsInRandomScenarios } from "../random.cases.js";
-
-itHoldsInRandomScenarios("leases", 1_000);

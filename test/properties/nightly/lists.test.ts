@@ -1,3 +1,0 @@
-import { itHoldsInRandomScenarios } from "../random.cases.js";
-
-itHoldsInRandomScenarios("lists", 500);

@@ -1,3 +1,0 @@
-import { itHoldsInRandomScenarios } from "../random.cases.js";
-
-itHoldsInRandomScenarios("locks", 5_000);

@@ -1,3 +1,0 @@
-import { itHoldsInRandomScenarios } from "../random.cases.js";
-
-itHoldsInRandomScenarios("recipes", 1_500);

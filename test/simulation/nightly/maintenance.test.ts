@@ -1,3 +1,0 @@
-import { itJudgesMaintenanceWorlds } from "../maintenance.cases.js";
-
-itJudgesMaintenanceWorlds(60);

@@ -1,3 +1,0 @@
-import { itJudgesRestartWorlds } from "../restarts.cases.js";
-
-itJudgesRestartWorlds(60);

@@ -1,3 +1,0 @@
-import { describeReasons, isNewest } from "../reasons.cases.js";
-
-await describeReasons((client) => !isNewest(client));

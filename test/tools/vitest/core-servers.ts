@@ -1,0 +1,15 @@
+/** Finds the servers of the core tests once, so that no worker waits for a source that has already failed. */
+import type { TestProject } from "vitest/node";
+import { CONTAINERS_FIRST, findServers } from "../../../scripts/servers.mjs";
+import { coreServers } from "../../../scripts/servers/recipes.mjs";
+
+export default async function setup({ config }: TestProject): Promise<void> {
+  // The longer runs have already found all of their servers.
+  if (process.env["QUORUM_LOCK_RESOLVED"] !== undefined) return;
+
+  // Not on stdout, where a reporter may print JSON.
+  console.error("Finding the servers that the tests need (downloads stay in .cache/servers):");
+  const answers = await findServers([...coreServers.keys()], CONTAINERS_FIRST, console.error);
+  // Only for this project, because the tests of others may need more than a container offers.
+  config.env = { ...config.env, QUORUM_LOCK_RESOLVED: JSON.stringify([...answers]) };
+}

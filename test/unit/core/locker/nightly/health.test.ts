@@ -1,3 +1,0 @@
-import { itReportsHealthTruthfully } from "../endpoint/health.cases.js";
-
-itReportsHealthTruthfully(1_000);

@@ -1,3 +1,0 @@
-import { itKeepsItsPromises } from "../properties.cases.js";
-
-itKeepsItsPromises(5_000);
