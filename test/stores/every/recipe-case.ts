@@ -1,4 +1,4 @@
-/** One check of one kind of lock. It runs on every store (`recipes.ts`). */
+/** One check of one kind of lock. It runs on every store (`../recipes.test.ts`). */
 import type { Locker, LockerOptions } from "../../../src/index.js";
 
 export interface RecipeCase {

@@ -6,7 +6,11 @@ import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 
 /** Runs a copy of the scripts, whose cache is empty. */
-function findRedis(version: string | undefined, env: Readonly<Record<string, string>> = {}) {
+function findRedis(
+  version: string | undefined,
+  env: Readonly<Record<string, string>> = {},
+  args = ["scripts/servers.mjs", "redis-7"],
+) {
   const folder = mkdtempSync(join(tmpdir(), "quorum-lock-find-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   cpSync(new URL("../../../scripts", import.meta.url), join(folder, "scripts"), { recursive: true });
@@ -17,7 +21,7 @@ function findRedis(version: string | undefined, env: Readonly<Record<string, str
       { mode: 0o755 },
     );
   }
-  return spawnSync(process.execPath, ["scripts/servers.mjs", "redis-7"], {
+  return spawnSync(process.execPath, args, {
     cwd: folder,
     env: { PATH: folder, ...env },
     encoding: "utf8",
@@ -48,4 +52,15 @@ test("tries only the sources in QUORUM_LOCK_SERVER_SOURCES", () => {
   expect(findRedis("7.2.0", { QUORUM_LOCK_SERVER_SOURCES: "docker" }).stdout).toMatch(
     /is missing.*\n +docker: .*\n$/,
   );
+});
+
+test("tries a container first for the core tests, and says why it falls back", () => {
+  const script = `import("./scripts/servers.mjs").then((s) => s.findServers(["redis-7"], s.CONTAINERS_FIRST))`;
+  expect(findRedis("7.2.0", {}, ["-e", script]).stdout).toMatch(
+    /^Falling back from docker: .*PATH\n.*\nredis-7  7.2.0/,
+  );
+});
+
+test("prefers an installed server to a container for everything else", () => {
+  expect(findRedis("7.2.0").stdout).not.toContain("docker");
 });
