@@ -41,6 +41,8 @@ export async function prepareImage(image) {
 /** Resolves to the images that testcontainers itself needs. */
 async function findEngine() {
   await runBounded("docker", ["version", "--format", "{{.Server.Version}}"], { timeoutMs: answerTimeoutMs });
+  // The tests only use this address. In a container, testcontainers may pull an image to look for another one.
+  process.env["TESTCONTAINERS_HOST_OVERRIDE"] ??= "127.0.0.1";
   // testcontainers doesn't follow Docker's contexts, so it may miss an engine that the command finds.
   const { getContainerRuntimeClient } = await import("testcontainers");
   await getContainerRuntimeClient().catch((cause) => {
