@@ -1,8 +1,7 @@
 // Whether a Docker engine can run a server for the tests. test/tools/servers/containers.ts starts it.
 // @ts-check
 import { execFile } from "node:child_process";
-import { existsSync } from "node:fs";
-import { mkdtemp, rm } from "node:fs/promises";
+import { access, mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { recipes } from "./recipes.mjs";
@@ -20,7 +19,7 @@ const TRIAL_IMAGE = String(recipes["redis-7"].image);
 let engine;
 /** @type {Promise<void> | undefined} */
 let trial;
-/** @type {Map<string, Promise<void>>} */
+/** @type {Map<string, Promise<unknown>>} */
 const pulls = new Map();
 
 /**
@@ -31,9 +30,7 @@ const pulls = new Map();
  */
 export async function prepareImage(image) {
   const helperImages = await (engine ??= findEngine());
-  const needed = [image, TRIAL_IMAGE, ...helperImages];
-  for (const each of needed) if (!pulls.has(each)) pulls.set(each, pullIfMissing(each));
-  const outcomes = await Promise.allSettled(needed.map((each) => pulls.get(each)));
+  const outcomes = await Promise.allSettled([image, TRIAL_IMAGE, ...helperImages].map(pullIfMissing));
   for (const outcome of outcomes) if (outcome.status === "rejected") throw outcome.reason;
   await (trial ??= tryMount());
 }
@@ -41,7 +38,7 @@ export async function prepareImage(image) {
 /** Resolves to the images that testcontainers itself needs. */
 async function findEngine() {
   await runBounded("docker", ["version", "--format", "{{.Server.Version}}"], { timeoutMs: answerTimeoutMs });
-  // The tests only use this address. In a container, testcontainers may pull an image to look for another one.
+  // The tests only use this address. In a container, testcontainers may pull an image to find another.
   process.env["TESTCONTAINERS_HOST_OVERRIDE"] ??= "127.0.0.1";
   // testcontainers doesn't follow Docker's contexts, so it may miss an engine that the command finds.
   const { getContainerRuntimeClient } = await import("testcontainers");
@@ -55,10 +52,11 @@ async function findEngine() {
 }
 
 /** @param {string} image */
-async function pullIfMissing(image) {
-  await runBounded("docker", ["image", "inspect", image], { timeoutMs: answerTimeoutMs }).catch(() =>
-    pull(image),
-  );
+function pullIfMissing(image) {
+  const inspect = () => runBounded("docker", ["image", "inspect", image], { timeoutMs: answerTimeoutMs });
+  const known = pulls.get(image) ?? inspect().catch(() => pull(image));
+  pulls.set(image, known);
+  return known;
 }
 
 /**
@@ -100,7 +98,11 @@ async function tryMount() {
     await runBounded("docker", ["run", ...options, TRIAL_IMAGE, "-c", ': >"$0"', file], {
       timeoutMs: trialTimeoutMs,
     });
-    if (!existsSync(file)) throw new Error("the engine's containers can't write to this machine's folders");
+    await access(file);
+  } catch (cause) {
+    throw new Error(`a trial container couldn't write to ${tmpdir()}; is the engine remote or rootless?`, {
+      cause,
+    });
   } finally {
     await rm(folder, { recursive: true });
   }

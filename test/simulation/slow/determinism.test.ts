@@ -19,7 +19,7 @@ async function trace(seed: number, name: ProfileName, drain?: Drain): Promise<re
 }
 
 describe("a seed", () => {
-  // "turn" waits for a turn of the event loop at each event; "tick" is the cheap way that all other tests use.
+  // "turn" waits for a turn of the event loop at each event; all other tests use the cheaper "tick".
   for (const [i, name] of (Object.keys(PROFILES) as ProfileName[]).entries()) {
     const tags = i % 8 === 0 ? [] : ["nightly"];
     test(`determines a whole world of profile ${name}, however promises are drained`, { tags }, async () => {
