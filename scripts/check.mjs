@@ -7,6 +7,8 @@ import { mkdirSync, readFileSync, rmSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 
 const MAX_LINES = 30;
+/** Blank lines, rules, and excerpts of the source. */
+const WITHOUT_REASON = /^\s*($|⎯|\d* ?\|)/;
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 const { name, version } = JSON.parse(readFileSync(`${root}package.json`, "utf8"));
@@ -74,7 +76,7 @@ function run(command) {
 }
 
 function printFailure({ command, output }) {
-  const lines = output.split("\n").filter((line) => line.trim() !== "");
+  const lines = output.split("\n").filter((line) => !WITHOUT_REASON.test(line));
   console.log(
     `\n${command}\n${lines
       .slice(0, MAX_LINES)

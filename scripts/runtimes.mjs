@@ -17,6 +17,8 @@ const isArm = process.arch === "arm64";
 /** The package with the binary for this machine, and the place of the binary in it. */
 const runtimes = {
   node: { spec: `node-${process.platform}-${process.arch}`, binary: "bin/node" },
+  // For node:sqlite in CI, which a new release of Node must not break.
+  "node-24": { spec: `node-${process.platform}-${process.arch}@24.24.0`, binary: "bin/node" },
   bun: { spec: `@oven/bun-linux-${isArm ? "aarch64" : "x64"}@1.5.0`, binary: "bin/bun" },
   deno: { spec: `@deno/linux-${isArm ? "arm64" : "x64"}-glibc@2.9.6`, binary: "deno" },
   workerd: {

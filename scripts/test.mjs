@@ -39,8 +39,7 @@ async function runChosen() {
 
 async function runRest() {
   if (!(await findServers(dueServers(false))) || !(await buildOnce())) return false;
-  const passed = await vitest(["--project=rest:*", ...others]);
-  return (!isCi() || (await run(["scripts/test-newest-node.mjs"]))) && passed;
+  return vitest(["--project=rest:*", ...others]);
 }
 
 async function runNightly() {
@@ -65,7 +64,7 @@ async function runNightly() {
 }
 
 async function runPart(part) {
-  if (part === "newest-node") return run(["scripts/test-newest-node.mjs", "--nightly"]);
+  if (part === "newest-node") return run(["scripts/test-newest-node.mjs"]);
 
   const where = {};
   if (part === "newest-drivers") {

@@ -68,7 +68,7 @@ test("after kill -9 of a holder, its command is terminated, the lock expires, an
 test("on a Node with node:sqlite, a file needs no package, and prints no warning of Node's", async ({
   folder,
 }) => {
-  const node = await runtime("node");
+  const node = await runtime("node-24");
   const main = await bare(folder);
   const run = (): { stdout: string; stderr: string; status: number | null } =>
     spawnSync(node, [main, "run", "--key", "k", "--", "echo", "locked"], {

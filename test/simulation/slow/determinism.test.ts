@@ -1,5 +1,5 @@
 /**
- * The same seed gives the same trace, byte for byte; `npm run test:newest-node` compares two versions of
+ * The same seed gives the same trace, byte for byte; `scripts/test-newest-node.mjs` compares two versions of
  * Node.
  */
 import { describe, expect, test } from "vitest";

@@ -23,7 +23,7 @@ test.for([
   { way: "a URL that has been used before", outcome: /has the table orders/ },
   { way: "a locker that is closed first", outcome: /^ran$/ },
 ])("an application with another driver loses no commit to $way", async ({ way, outcome }, { path }) => {
-  const { stdout } = await run(await runtime("node"), [APPLICATION, path, way]);
+  const { stdout } = await run(await runtime("node-24"), [APPLICATION, path, way]);
   expect(JSON.parse(stdout)).toEqual({ outcome: expect.stringMatching(outcome), orders: 2 });
 });
 
@@ -77,7 +77,7 @@ test.for(["closes its locker", "leaves it open"])(
       writeFileSync(path + "-wal", "another process's commits");
       if (how === "closes its locker") await locker.close();
       process.on("exit", () => console.log("listened"));`;
-    const { stdout } = await run(await runtime("node"), ["--input-type=module", "-e", script, path, how]);
+    const { stdout } = await run(await runtime("node-24"), ["--input-type=module", "-e", script, path, how]);
     expect(stdout).toBe("listened\n");
     expect(readFileSync(`${path}-wal`, "utf8")).toBe("another process's commits");
   },

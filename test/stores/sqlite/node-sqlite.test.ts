@@ -7,7 +7,7 @@ import { runtime } from "../../../scripts/runtimes.mjs";
 import { test } from "./kit.js";
 
 test("a locker works with node:sqlite", async ({ path }) => {
-  const node = await runtime("node");
+  const node = await runtime("node-24");
   const script = fileURLToPath(new URL("node-sqlite-process.mjs", import.meta.url));
   const { stdout } = await promisify(execFile)(node, [script, path], { timeout: 20_000 });
   expect(JSON.parse(stdout)).toEqual({

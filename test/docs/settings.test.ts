@@ -2,9 +2,9 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { readEnvironment } from "../../../src/config/environment.js";
-import { docsPages, root } from "../../docs/package/installed.js";
-import { read } from "./sources.js";
+import { readEnvironment } from "../../src/config/environment.js";
+import { docsPages, root } from "./package/installed.js";
+import { read } from "../unit/config/sources.js";
 
 const textOf = (page: string): string => readFileSync(join(root, page), "utf8");
 

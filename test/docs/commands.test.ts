@@ -3,12 +3,12 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
-import { COMMANDS } from "../commands.js";
-import { readCommonOptions } from "../../../src/operator/cli/common-options.js";
-import { parse } from "../../../src/operator/cli/dispatch.js";
-import { readRunSettings } from "../../../src/operator/cli/run/settings.js";
+import { COMMANDS } from "../cli/commands.js";
+import { readCommonOptions } from "../../src/operator/cli/common-options.js";
+import { parse } from "../../src/operator/cli/dispatch.js";
+import { readRunSettings } from "../../src/operator/cli/run/settings.js";
 
-const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
+const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 
 interface CommandLine {
   readonly where: string;
