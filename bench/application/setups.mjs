@@ -13,7 +13,13 @@ export const SETUPS = {
   "one Redis": { kinds: ["redis"], locks: [OURS, "redlock", MUTEX] },
   PostgreSQL: { kinds: ["postgres"], locks: [OURS, VERROU, ADVISORY, LEASE_ROW] },
   etcd: { kinds: ["etcd"], locks: [OURS, ETCD3] },
-  "mixed quorum": { kinds: ["redis", "etcd", "memcached"], locks: [OURS, BARE_MAJORITY] },
+  "mixed quorum": {
+    kinds: ["redis", "etcd", "memcached"],
+    locks: [OURS, BARE_MAJORITY],
+    // quorum-lock leaves etcd out of most turns. After a slow reply it asks etcd too, and that turn takes
+    // several times as long. With five rounds, a few such turns decided the median.
+    rounds: 15,
+  },
 };
 
 const START = {

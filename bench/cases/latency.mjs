@@ -9,8 +9,6 @@ import { counted } from "../tools.mjs";
 const CALLERS = [1, 32, 128];
 const WORK_MS = 20;
 const TURN_MS = 300;
-/** Keeps a run without arguments under three minutes. */
-const SHORT_TURN_MS = 200;
 const ROUNDS = 5;
 /** For each number of callers. Short work means many locks, so that V8 soon optimizes the code. */
 const WARM_UP = { workMs: 1, ms: 700 };
@@ -33,10 +31,12 @@ export async function latency(tools) {
   };
 }
 
-/** The part of {@link latency} for one setup. @param {keyof typeof SETUPS} setup @param {Tools} tools */
+/**
+ * The part of {@link latency} for one setup, measured in the same way.
+ * @param {keyof typeof SETUPS} setup @param {Tools} tools
+ */
 export async function latencyOn(setup, tools) {
-  const measureBriefly = (started) => measureLatency(started, tools, SHORT_TURN_MS);
-  return { columns: LATENCY_COLUMNS, rows: await onSetup(setup, measureBriefly, tools) };
+  return { columns: LATENCY_COLUMNS, rows: await onSetup(setup, measureLatency, tools) };
 }
 
 /** @param {Tools} tools @returns {Promise<import("../tools.mjs").Table>} */
@@ -63,15 +63,14 @@ function onSetup(name, measureSetup, tools) {
 }
 
 async function measureLatency(
-  { kinds, locks, hangs, running, variantsOf, startApplication },
+  { kinds, locks, hangs, running, variantsOf, startApplication, rounds = ROUNDS },
   { quick },
-  turnMs = TURN_MS,
 ) {
   const countsRequests = !hangs && kinds.every((kind) => kind === "redis");
   const readsPerServer = async () => (countsRequests ? (await counted(running)).reads / running.length : 0);
   async function turn({ ask }, callers) {
     const before = await readsPerServer();
-    const run = await ask("runCallers", { callers, workMs: WORK_MS, ms: quick ? 100 : turnMs });
+    const run = await ask("runCallers", { callers, workMs: WORK_MS, ms: quick ? 100 : TURN_MS });
     return { ...run, requests: ((await readsPerServer()) - before) / run.locks };
   }
 
@@ -85,7 +84,7 @@ async function measureLatency(
       turns[nameOf(variant, callers)] = () => turn(application, callers);
     }
   }
-  const { of, summary, ratio, tail } = await compare(turns, { rounds: quick ? 1 : ROUNDS, warmUp: false });
+  const { of, summary, ratio, tail } = await compare(turns, { rounds: quick ? 1 : rounds, warmUp: false });
 
   function rowOf(callers, lock) {
     const [best] = variantsOf(lock)
