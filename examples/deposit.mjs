@@ -26,7 +26,7 @@ await locker.withLock("account:7", async (lease) => {
   const { rows } = await db.query(lease, "SELECT balance FROM accounts WHERE id = 7");
   await sleep(1_000); // slow work outside the database, such as a fraud check
 
-  // If we have lost the lock and a newer holder has been here, this throws and writes nothing.
+  // If a newer holder has used the guard in the meantime, this throws and writes nothing.
   await db.query(lease, "UPDATE accounts SET balance = $1::numeric + 20 WHERE id = 7", [rows[0].balance]);
   console.log(`Added 20 to ${rows[0].balance}, with token ${lease.token}`);
 });

@@ -26,7 +26,7 @@ export interface AcquireOptions {
    */
   readonly waitMs?: number | undefined;
   /**
-   * The only hard limit on a call, as in `AbortSignal.timeout(2_000)`. It rejects the call at once with
+   * The only hard limit on the wait, as in `AbortSignal.timeout(2_000)`. It rejects the call at once with
    * `ABORTED`, and releases whatever the backends had granted. It has no effect on a lease that the call has
    * already returned or started its function with.
    */

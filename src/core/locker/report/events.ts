@@ -41,7 +41,7 @@ export interface LockerEvents {
   /** An extension failed, but the lease is still valid. Automatic renewal will retry. */
   readonly atRisk: LeaseEvent & { readonly remainingMs: number; readonly votes: readonly VoteReport[] };
   /**
-   * A lease ended before it was released. `outage` says what was wrong with the backends, if that is why. Not
+   * A lease ended before it was released. If an outage was the cause, `outage` describes it. Not
    * emitted for a lock from `acquire` or `tryAcquire` with `keepAlive: false` that is left to expire.
    */
   readonly lost: LeaseEvent & {
@@ -53,7 +53,7 @@ export interface LockerEvents {
   readonly released: LeaseEvent & { readonly outcome: ReleaseOutcome; readonly heldMs: number };
   /** A backend failed. Emitted once per outage, and again if a fault occurs that requires operator action. */
   readonly backendError: { readonly backend: string; readonly error: BackendError };
-  /** A backend has done what it had failed to do, such as grant a lock, or is back in quarantine. */
+  /** A backend that was failing works again, although it may still be in quarantine. */
   readonly backendRecovered: { readonly backend: string };
   /**
    * A backend may have lost its data, and doesn't vote for `remainingMs`. Emitted once per loss. `cause` is
