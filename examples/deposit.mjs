@@ -2,7 +2,6 @@
  * Adds 20 to a balance, with slow work between the read and the write. The README has the commands that run
  * it. It needs QUORUM_LOCK_BACKENDS and DATABASE_URL.
  */
-import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";
 import { openLocker } from "quorum-lock/config";
 import { postgresGuard } from "quorum-lock/guard/postgres";
@@ -24,7 +23,7 @@ await locker.withLock("migration", (lease) =>
 // #region guard
 await locker.withLock("account:7", async (lease) => {
   const { rows } = await db.query(lease, "SELECT balance FROM accounts WHERE id = 7");
-  await sleep(1_000); // slow work outside the database, such as a fraud check
+  await new Promise((resolve) => setTimeout(resolve, 1_000)); // slow work, such as a fraud check
 
   // If a newer holder has used the guard in the meantime, this throws and writes nothing.
   await db.query(lease, "UPDATE accounts SET balance = $1::numeric + 20 WHERE id = 7", [rows[0].balance]);
