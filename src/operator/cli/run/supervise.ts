@@ -11,7 +11,7 @@
  * 4. Finished: all processes are gone, or have survived SIGKILL for too long.
  */
 import { formatValue, type LossReason, type VoteReport } from "../../../core/errors/errors.js";
-import { mainCause } from "../../../core/errors/main-cause.js";
+import { explained, mainCause } from "../../../core/errors/main-cause.js";
 import { formatList, formatMs } from "../../../core/errors/format.js";
 import type { Locker } from "../../../core/api/locker.js";
 import type { MultiLease } from "../../../core/recipes/several-keys.js";
@@ -254,7 +254,7 @@ export class Supervisor implements WatchdogEvents {
     const how = `SIGTERM now, SIGKILL within ${formatMs(this.#parts.times.graceMs)}`;
     switch (cause) {
       case "lock":
-        return `${this.#lossText()}; terminating the command before another process can get the lock: ${how}`;
+        return this.#lossText(`terminating the command before another process can get the lock: ${how}`);
       case "leftovers":
         return `the command has exited, but processes that it started have not; terminating them before the lock is released: ${how}`;
       case "timeout":
@@ -266,16 +266,20 @@ export class Supervisor implements WatchdogEvents {
     }
   }
 
-  #lossText(): string {
+  #lossText(action: string): string {
     const keys = keysText(this.#parts.lease.keys);
     if (this.#lost === "revoked") {
-      return `lock ${keys} was revoked: it is gone from a majority of backends (force-released, evicted or deleted)`;
+      return `lock ${keys} was revoked: it is gone from a majority of backends (force-released, evicted or deleted); ${action}`;
     }
     if (this.#failed !== undefined) {
       const { key, votes } = this.#failed;
-      return `no quorum to renew lock ${formatValue(key)}: ${mainCause(votes).cause}`;
+      const { cause, nextStep } = mainCause(votes);
+      return explained(`no quorum to renew lock ${formatValue(key)}`, {
+        cause: `${cause}; ${action}`,
+        nextStep,
+      });
     }
-    return `lock ${keys} could not be renewed in time: quorum-lock was stalled (its process was stopped, or the host was suspended or overloaded)`;
+    return `lock ${keys} could not be renewed in time: quorum-lock was stalled (its process was stopped, or the host was suspended or overloaded); ${action}`;
   }
 }
 
