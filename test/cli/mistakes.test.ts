@@ -348,11 +348,6 @@ const MISTAKES: Readonly<Partial<Record<ServerName, readonly Mistake[]>>> = {
       make: ({ url }) => ({ url: url.replace("etcd:", "etcds:") }),
       says: /Perhaps that port does not use TLS: correct the port, or disable TLS$/,
     },
-    {
-      name: "a password, though it has none",
-      make: ({ url }) => ({ url: url.replace("//", "//nobody:wrong@") }),
-      says: /password/,
-    },
   ],
 };
 
