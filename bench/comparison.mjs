@@ -6,10 +6,10 @@ import { mixedOperations } from "./cases/mixed.mjs";
 import { busyKey } from "./cases/traffic.mjs";
 
 export const COMPARISON = {
-  "Each operation on Redis, etcd and memcached (benchmark.js)": mixedOperations,
-  "A write with and without a guard (benchmark.js)": guardsWithoutMysql,
   "A free key on Redis, etcd and memcached": (tools) => latencyOn("mixed quorum", tools),
   "A free key on three Redis servers": (tools) => latencyOn("three Redis", tools),
   "Several processes compete for one key": busyKey,
   "One of three Redis servers hangs": hungServer,
+  "Each operation on Redis, etcd and memcached (benchmark.js)": mixedOperations,
+  "A write with and without a guard (benchmark.js)": guardsWithoutMysql,
 };

@@ -77,6 +77,10 @@ await describeInBrowser("the site", (open) => {
     const search = page.locator("#localsearch-input");
     while (!(await search.isVisible())) await page.keyboard.press("Control+k");
     await search.fill("paused process");
-    await page.locator("#localsearch-list a").filter({ hasText: "Fencing: reject stale writes" }).first().waitFor();
+    await page
+      .locator("#localsearch-list a")
+      .filter({ hasText: "Fencing: reject stale writes" })
+      .first()
+      .waitFor();
   });
 });
