@@ -152,6 +152,7 @@ function withoutBoilerplate(page) {
   return page
     .replaceAll(repetitions, linksIn)
     .replaceAll(/^#+ (?:Extends|Extended by|Inherited from|Overrides)\n\n(?:.+\n)+\n?/gm, "")
+    .replaceAll(/ \*\*Example\*\* `.*` (?=\|$)/gm, " ") // code is unreadable in a table's cell
     .replaceAll(/^#+ Call Signature\n\n/gm, "")
     .replaceAll(/^#+ (Examples?|Throws)$/gm, "**$1:**");
 }
