@@ -64,7 +64,7 @@ const RULES = [
     of: "core/recipes/",
     may: [
       "core/(errors|options|locker)/",
-      "core/protocol/(time|backoff|deadlines|validity|owner)",
+      "core/protocol/(time|backoff|deadlines|validity|owner|hold|quorum)",
       ASYNC_CONTEXT,
       LEADERSHIP,
     ],

@@ -1,5 +1,5 @@
 /**
- * One bug for each rule about stamps. Each names the incident of `restart-world.ts` that finds it, and what
+ * One bug for each rule about stamps, and about holds after a data loss. Each names the incident of `restart-world.ts` that finds it, and what
  * goes wrong there.
  */
 import type { Incident } from "../simulation/restart-world.js";
@@ -16,6 +16,8 @@ interface StampBug {
 
 const STAMP = "src/core/protocol/stamp";
 const METADATA = "src/core/protocol/metadata";
+const HOLD = "src/core/protocol/hold";
+const TALLY = "src/core/protocol/tally";
 const LIST_CHANGE = "src/core/protocol/list-change";
 const LIST = "src/core/options/list";
 const SERVERS = "src/core/locker/servers/servers";
@@ -24,6 +26,7 @@ const EXTEND = "src/core/locker/vote/extend";
 const CHANGE_SERVERS = "src/core/admin/change-servers";
 
 const TWO_HOLDERS = "the lock has two holders";
+const RAN_TWICE = "the job ran twice within its hold";
 const TOO_SLOW = "locking paused for too long";
 const REFUSED = "DeploymentMismatchError";
 
@@ -221,5 +224,53 @@ export const STAMP_BUGS: readonly StampBug[] = [
     edits: [edit(LIST_CHANGE, "if (sameId !== undefined)", "if (false)")],
     incident: "a change swaps a silent server, and keeps the pinned id",
     harm: TWO_HOLDERS,
+  },
+  {
+    without: "a grant only counts for a hold if its server has lost nothing for that long",
+    edits: [edit(HOLD, "elapsedMs(intactSince, triedAt ?? sentAt) >= lengthMs", "true")],
+    incident: "three replicas keep trying a job while the servers restart one by one",
+    harm: RAN_TWICE,
+  },
+  {
+    without: "the last server that has a hold makes a call skip",
+    edits: [
+      edit(
+        TALLY,
+        'state !== "unanswered" && state !== "quarantined"',
+        'state !== "unanswered" && state !== "young"',
+      ),
+    ],
+    incident: "three replicas keep trying a job while the servers restart one by one",
+    harm: "instead of skipped",
+  },
+  {
+    without: "only init or a durable server exempts new servers",
+    edits: [edit(STAMP, "!founders.includes(UNVOUCHED)", "true")],
+    incident: "all servers restart during a hold, and pass for new by the next try",
+    harm: RAN_TWICE,
+  },
+  {
+    without: "a stored age names its incarnation",
+    edits: [edit(METADATA, "name === incarnation.slice(-INTACT_NAME_LENGTH)", "name !== undefined")],
+    incident: "all servers restart from snapshots that predate a hold",
+    harm: RAN_TWICE,
+  },
+  {
+    without: "a server's uptime doesn't date an operator's stamp",
+    edits: [
+      edit(
+        METADATA,
+        "lastLossMs(expected, fresh) : fresh.wallMs",
+        "lastLossMs(expected, fresh) : lastLossMs(expected, fresh)",
+      ),
+    ],
+    incident: "a change brings in servers that have been running, but lack a hold",
+    harm: RAN_TWICE,
+  },
+  {
+    without: "a server's uptime dates its restart",
+    edits: [edit(METADATA, "Math.max(0, wallMs - intactMs)", "wallMs")],
+    incident: "servers restart between two runs of a daily job",
+    harm: "QUARANTINED instead of ran",
   },
 ];

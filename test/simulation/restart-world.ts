@@ -24,6 +24,7 @@ const TTL_MS = 30_000;
 const RECOVERY_MS = 36_000;
 /** Far shorter than a quarantine. */
 const PROMPT_MS = 3_000;
+const HOLD_MS = 600_000;
 const PINNED = { listId: "pinned" } as const;
 
 /** In a list of kinds, V is a volatile server and D a durable one. */
@@ -215,6 +216,83 @@ export const INCIDENTS = {
 
     await restarted.restartFromSnapshot();
     await world.contend(servers, 1_000);
+  },
+
+  // Minimum holds
+
+  async "three replicas keep trying a job while the servers restart one by one"(world) {
+    const servers = await world.deploy(world.pick(["VVV", "VVD", "VVVVV"]));
+    const replicas = [1, 2, 3].map(() => world.newHost(servers));
+    for (const { links } of replicas)
+      world.pick(links).setDelay({ toMs: [1, world.upTo(900)], backMs: [1, 5] });
+    await world.tryJob(replicas, "ran");
+
+    const volatile = servers.filter(({ backend }) => !backend.capabilities.durable);
+    for (const server of volatile) {
+      server[world.pick(["restart", "flush"] as const)]();
+      await world.nudge(world.pick(replicas), RECOVERY_MS);
+      // While any server has the hold, the job is skipped.
+      await world.tryJob(replicas, server === servers.at(-1) ? "QUARANTINED" : "skipped");
+    }
+    await world.time.advance(HOLD_MS);
+    await world.tryJob(replicas, "ran");
+  },
+
+  async "all servers restart during a hold, and pass for new by the next try"(world) {
+    const servers = await world.deploy(world.pick(["V", "VVV"]));
+    await world.tryJobOnce(servers, "ran");
+
+    for (const server of servers) server.restart();
+    await world.time.advance(RECOVERY_MS + world.upTo(HOLD_MS / 2));
+    await world.tryJobOnce(servers, "QUARANTINED");
+    await world.contend(servers, PROMPT_MS);
+  },
+
+  async "all servers restart from snapshots that predate a hold"(world) {
+    const servers = world.newServers(world.pick(["V", "VVV"]));
+    await world.time.advance(2 * HOLD_MS);
+    await world.tryJobOnce(servers, "ran");
+    await world.time.advance(2 * HOLD_MS);
+    for (const server of servers) await server.save();
+    await world.tryJobOnce(servers, "ran");
+
+    for (const server of servers) await server.restartFromSnapshot();
+    if (world.pick([true, false])) for (const server of servers) await server.reincarnateAsOlderVersion();
+    await world.tryJobOnce(servers, "QUARANTINED");
+  },
+
+  async "servers restart between two runs of a daily job"(world) {
+    const servers = await world.deploy(world.pick(["V", "VVV", "VVD"]));
+    await world.tryJobOnce(servers, "ran");
+    await world.time.advance(HOLD_MS);
+
+    const isFromSnapshot = world.pick([true, false]);
+    for (const server of servers.filter(({ backend }) => !backend.capabilities.durable)) {
+      if (isFromSnapshot) await server.save().then(() => server.restartFromSnapshot());
+      else server.restart();
+    }
+    await world.time.advance(HOLD_MS + 1_000);
+    await world.tryJobOnce(servers, "ran");
+  },
+
+  async "a job starts on new servers"(world) {
+    await world.tryJobOnce(world.newServers(world.pick(["D", "VVD"])), "ran");
+
+    const unvouched = world.newServers("VVV");
+    await world.time.advance(HOLD_MS / 2);
+    await world.tryJobOnce(unvouched, "QUARANTINED");
+    await world.time.advance(HOLD_MS / 2 + 1_000);
+    await world.tryJobOnce(unvouched, "ran");
+  },
+
+  async "a change brings in servers that have been running, but lack a hold"(world) {
+    const next = world.newServers(world.pick(["V", "D", "VVV"]));
+    await world.time.advance(2 * HOLD_MS);
+    const old = await world.deploy("V");
+    await world.tryJobOnce(old, "ran");
+
+    await world.change(next, { remove: old });
+    await world.tryJobOnce(next, "QUARANTINED");
   },
 
   // Wrong lists
@@ -453,6 +531,7 @@ class World {
   readonly wrong = new Set<string>();
   #servers = 0;
   #latest: Lease | undefined;
+  #ranAtMs = -Infinity;
 
   constructor(seed: number) {
     this.time = createVirtualTime({ seed, drain: () => new Promise((done) => setImmediate(done)) });
@@ -485,6 +564,38 @@ class World {
       if (error instanceof QuorumLockError) return error.code;
       throw error;
     }
+  }
+
+  /**
+   * The hosts try a job at the same moment. `expected` is what one of them must report. The others may skip,
+   * and a skip is only expected if all do.
+   */
+  async tryJob(hosts: readonly Host[], expected: "ran" | "skipped" | "QUARANTINED"): Promise<void> {
+    const job = (): void => {
+      if (this.time.trueMs() - this.#ranAtMs < HOLD_MS) this.wrong.add("the job ran twice within its hold");
+      this.#ranAtMs = this.time.trueMs();
+    };
+    const askedAtMs = this.time.trueMs();
+    const tries = hosts.map(({ locker }) =>
+      locker.tryWithLock("job", { minHoldMs: HOLD_MS }, job).then(
+        (ran) => (ran ? "ran" : "skipped"),
+        ({ code }: QuorumLockError) => code,
+      ),
+    );
+
+    const outcomes = new Set<string>(await this.until(Promise.all(tries)));
+    if (outcomes.size > 1) outcomes.delete("skipped");
+    if ([...outcomes].join() !== expected)
+      this.wrong.add(`a job got ${[...outcomes].join()} instead of ${expected}`);
+    if (expected === "QUARANTINED" && this.time.trueMs() - askedAtMs > 5 * PROMPT_MS)
+      this.wrong.add("a hopeless try kept waiting");
+  }
+
+  /** As a crontab does, in a process of its own. */
+  async tryJobOnce(servers: readonly Server[], expected: "ran" | "QUARANTINED"): Promise<void> {
+    const host = this.newHost(servers);
+    await this.tryJob([host], expected);
+    await this.until(host.locker.close());
   }
 
   async refuse(host: Host, code = "DEPLOYMENT_MISMATCH"): Promise<void> {

@@ -76,6 +76,15 @@ export class RestartingServer {
     if (metadata !== undefined) await this.#direct.swapMetadata(metadata, undefined, "");
   }
 
+  /** Writes the record of a restart as version 0.1.0 does, which copies the fields that it doesn't know. */
+  async reincarnateAsOlderVersion(): Promise<void> {
+    const { metadata, origin, now } = await this.#direct.read([], { mayLockForMs: undefined });
+    const [format, , , lengthMs, ...rest] = metadata?.value.split(" ") ?? [];
+    const untilMs = Math.ceil(now.atMostMs) + Number(lengthMs);
+    const text = [format, `v.${origin}.0.older`, untilMs, lengthMs, ...rest].join(" ");
+    await this.#direct.swapMetadata(text, metadata?.version, origin);
+  }
+
   /** Evicts the record of a lock, or one of another application's keys. */
   evict(key?: string): void {
     this.#evictions++;

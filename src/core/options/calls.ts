@@ -5,6 +5,7 @@ import { checkKey } from "./keys.js";
 import type { CallKindName } from "./call-kinds.js";
 import { checkedSuffix, checkTtl, checkValidity, checkWait } from "./checks.js";
 import { DEFAULTS, LIMITS } from "./limits.js";
+import type { Hold } from "../protocol/hold.js";
 import type { ResolvedOptions } from "./locker.js";
 
 /** Options for a single acquire. They default to the locker's options. */
@@ -35,8 +36,8 @@ export interface AcquireOptions {
    * Renews the lease until it is released or lost. Default true. With false, the lock expires after `ttlMs`
    * unless you extend it, even if your work hasn't finished.
    *
-   * If a lease from `acquire` or `tryAcquire` is still held after ten minutes, the locker warns with
-   * `LONG_HOLD`. Pass true to say that this is intended.
+   * If a lease from `acquire` or `tryAcquire` is all that keeps the process alive, or is still renewed after
+   * ten minutes, the locker warns with `LONG_HOLD`. Pass true to say that this is intended.
    */
   readonly keepAlive?: boolean | undefined;
   /**
@@ -73,9 +74,13 @@ export interface WithLockOptions extends CallbackOptions {
    * process exits. The call doesn't wait for that time to pass. It can't be combined with `reentrant`.
    * Default 0.
    *
-   * For a cron job, use `tryWithLock`: `withLock` would wait for the hold to end, and run the job again. With
-   * this option, `tryWithLock` waits out a quarantine, and an outage for up to half of the hold, so that the
-   * job doesn't lose its period. See `docs/locking/cron-jobs.md`.
+   * A server that has lost data within the length of the hold may have forgotten one, so its grant doesn't
+   * count. If too few others remain, the call rejects with `QUARANTINED`, and `retryAfterMs` says how long
+   * that lasts. Give all calls on a key the same hold.
+   *
+   * For a cron job, use `tryWithLock`. It waits out a quarantine, and an outage for up to half of the hold,
+   * but never starts the callback later than one hold after the call. `withLock` waits for the hold to end
+   * and then runs the callback again, so it demands an explicit `waitMs`. See `docs/locking/cron-jobs.md`.
    *
    * @example
    * ```ts
@@ -124,10 +129,12 @@ export interface ResolvedAcquire {
   readonly waitMs: number;
   readonly signal: AbortSignal | undefined;
   readonly keepAlive: boolean;
-  /** Only the application can end the lease, and it hasn't asked for the renewal explicitly. */
+  /** Only the application can end the lease, and it hasn't passed `keepAlive: true`. */
   readonly mayBeForgotten: boolean;
   readonly ownerSuffix: string;
   readonly callKind: CallKindName;
+  /** Only set by `recipes/min-hold.ts`. */
+  readonly hold?: Hold | undefined;
 }
 
 /** {@link CallbackOptions} after validation, with defaults applied. */
@@ -174,7 +181,7 @@ export function resolveAcquire(
     waitMs: waitMs === undefined ? locker.waitMs : checkWait(waitMs),
     signal,
     keepAlive: keepAlive ?? true,
-    mayBeForgotten: callKind === "manual" && keepAlive === undefined,
+    mayBeForgotten: callKind === "manual" && keepAlive !== true,
     ownerSuffix: label === undefined ? locker.ownerSuffix : checkedSuffix(label),
     callKind,
   };
@@ -194,7 +201,7 @@ export function resolveTry(
 
 /** Checks the options of one `tryWithLock`. Throws `INVALID_OPTION`. */
 export function resolveTryWithLock(options: WithLockOptions, locker: ResolvedOptions): ResolvedWithLock {
-  return withoutWait(resolveWithLock(options, locker), options, "tryWithLock does not wait, so use withLock");
+  return withoutWait(resolveScoped(options, locker), options, "tryWithLock does not wait, so use withLock");
 }
 
 function withoutWait<T extends ResolvedAcquire>(resolved: T, { waitMs }: AcquireOptions, advice: string): T {
@@ -225,6 +232,16 @@ const WITH_LOCK_OPTIONS = optionNames<WithLockOptions>({
 
 /** Checks the options of one `withLock`. Throws `INVALID_OPTION`. */
 export function resolveWithLock(options: WithLockOptions, locker: ResolvedOptions): ResolvedWithLock {
+  const resolved = resolveScoped(options, locker);
+  if (resolved.minHoldMs === 0 || options.waitMs !== undefined) return resolved;
+
+  const message =
+    "withLock with minHoldMs waits for the hold to end, and then runs its callback again. " +
+    "Use tryWithLock to run it once, or pass waitMs if you do want to wait";
+  throw new InvalidOptionError("waitMs", "given if withLock has a minHoldMs", undefined, message);
+}
+
+function resolveScoped(options: WithLockOptions, locker: ResolvedOptions): ResolvedWithLock {
   rejectUnknownLockOptions(options, WITH_LOCK_OPTIONS, "the withLock options");
   const { reentrant = false, minHoldMs = 0, ...callback } = options;
   if (typeof reentrant !== "boolean") throw new InvalidOptionError("reentrant", "true or false", reentrant);

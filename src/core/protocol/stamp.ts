@@ -31,7 +31,7 @@ export interface List {
 export interface Stamp extends List {
   /**
    * The incarnations that were blank when the list was first used. They have never voted, so they can't have
-   * lost a lock.
+   * lost a lock. The last entry may be {@link UNVOUCHED}.
    */
   readonly founders: readonly string[];
   /** `change-servers` has taken the server out of service, so it votes for nobody. */
@@ -58,6 +58,18 @@ export function listOf(settings: {
 
 export function stampOf(list: List, founders: readonly string[] = []): Stamp {
   return { ...list, founders, isRetired: false };
+}
+
+/**
+ * Marks founders that only passed for new because they were intact. They may have restarted a minute ago, and
+ * have lost an hour's hold. It is stored among their names, because every version copies those from stamp to
+ * stamp.
+ */
+const UNVOUCHED = "unvouched";
+
+/** True if `init` or a durable server has shown that the founders had never been used. */
+export function isVouchedFor({ founders }: Stamp): boolean {
+  return !founders.includes(UNVOUCHED);
 }
 
 /** What a client has found on one server. "other" is any stamp but its own, including a retired one. */
@@ -128,7 +140,8 @@ export function stampsToWrite(
   // The durable servers go first. Otherwise Redis and memcached could grant a lock and restart, while etcd
   // still looks as if the list had never been used.
   const durable = blank.filter(({ isDurable }) => isDurable);
-  const founders = isInit || areNew(blank) ? blank.map(({ incarnation }) => incarnation) : [];
+  const names = blank.map(({ incarnation }) => incarnation);
+  const founders = isInit || durable.length > 0 ? names : areNew(blank) ? [...names, UNVOUCHED] : [];
   return (durable.length > 0 ? durable : blank).map((server) => write(server, [stampOf(list, founders)]));
 }
 

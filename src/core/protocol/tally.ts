@@ -31,6 +31,8 @@ export type Vote =
       readonly holderFence?: bigint;
     }
   | { readonly kind: "quarantined"; readonly remainingMs: number }
+  /** It has lost data too recently to count for a minimum hold; see `hold.ts`. It may have granted. */
+  | { readonly kind: "young"; readonly remainingMs: number }
   | { readonly kind: "blank" }
   | { readonly kind: "fault" };
 
@@ -57,6 +59,7 @@ export type VoteState =
   | "ahead"
   | "held"
   | "quarantined"
+  | "young"
   | "blank"
   /** The acquire or the raise failed or timed out. */
   | "fault"
@@ -114,6 +117,7 @@ function stateAfter(vote: Vote, token: bigint | undefined): VoteState {
       return vote.fence < token ? "behind" : "ahead";
     case "held":
     case "quarantined":
+    case "young":
     case "blank":
     case "fault":
       return vote.kind;
@@ -207,7 +211,7 @@ export type AcquireFailureReason = "held" | "contended" | "no-quorum" | "quarant
  * Why an attempt was lost.
  * - "held": a quorum has replied, and another owner holds the key on some of those backends.
  * - "contended": the same, but this attempt got votes too, so perhaps nobody has a quorum.
- * - "quarantined": enough backends may vote once their quarantines have ended.
+ * - "quarantined": enough backends may vote once their quarantines have ended, or they are old enough.
  * - "no-quorum": fewer than a quorum replied in time.
  *
  * A refusal proves nothing without a quorum of replies. Suppose A is down and B hangs. C grants the key to
@@ -217,13 +221,17 @@ export type AcquireFailureReason = "held" | "contended" | "no-quorum" | "quarant
 export function failureReason(tally: Tally): AcquireFailureReason {
   const { states } = tally;
   if (states.includes("held") && hasQuorum(tally, hasVoted)) {
-    return states.some((state) => hasGranted(state) || state === "known") ? "contended" : "held";
+    // If two calls had each taken some young servers, and both skipped, nobody would learn that the job
+    // can't run.
+    const hasVotes = states.some((state) => hasGranted(state) || state === "known" || state === "young");
+    return hasVotes ? "contended" : "held";
   }
 
   // An attempt is often lost before all backends have replied. Until `giveUp`, the others may be able to
   // vote.
   const mayVoteLater = hasQuorum(tally, (state) => state !== "fault");
-  return states.includes("quarantined") && mayVoteLater ? "quarantined" : "no-quorum";
+  const hasWaiting = states.includes("quarantined") || states.includes("young");
+  return hasWaiting && mayVoteLater ? "quarantined" : "no-quorum";
 }
 
 /** True if a backend has refused, and it depends on the missing replies whether the key counts as held. */
@@ -232,7 +240,10 @@ export function isRefusalUnconfirmed(tally: Tally): boolean {
   return hasQuorum(tally, (state) => hasVoted(state) || state === "unanswered");
 }
 
-/** True for a backend that has granted or refused. */
+/**
+ * True for a backend that has granted or refused. A young one is included, so that the last server that still
+ * has a hold makes a call skip its job, instead of failing.
+ */
 function hasVoted(state: VoteState): boolean {
   return state !== "unanswered" && state !== "quarantined" && state !== "blank" && state !== "fault";
 }

@@ -3,15 +3,21 @@
  * fires a little later then finds the key held, and skips the work. This is ShedLock's `lockAtLeastFor`.
  *
  * The backends store the whole time before the callback starts. From then on, no extension asks for less than
- * the rest of it, and a release only shortens the lock to that rest.
+ * the rest of it, and a release only shortens the lock to that rest. `protocol/hold.ts` has the rules by
+ * which a hold survives a data loss.
  */
 import { NoQuorumError, QuarantinedError, type VoteReport } from "../errors/errors.js";
+import { formatMs } from "../errors/format.js";
+import { CHECK_SLOWNESS } from "../errors/remedies.js";
+import type { LockerCore } from "../locker/core.js";
 import { confirmEverywhere } from "../locker/hold/detached-lock.js";
 import type { HeldLease } from "../locker/hold/held-lease.js";
 import type { LockerInternals } from "../locker/hold/internals.js";
 import { either, sleep, throwIfInterrupted, within } from "../locker/time/interruption.js";
 import type { ResolvedAcquire } from "../options/calls.js";
 import { defaultWaitMs } from "../options/locker.js";
+import { isTooLate, type Hold } from "../protocol/hold.js";
+import { isEnough } from "../protocol/quorum.js";
 import { after, elapsedMs } from "../protocol/time.js";
 
 export interface MinHold {
@@ -19,15 +25,20 @@ export interface MinHold {
   readonly release: () => Promise<unknown>;
 }
 
+/** Rejects as `Locker.acquire` does, and then leaves no hold. */
 export async function acquireWithMinHold(
-  internals: LockerInternals,
+  internals: Pick<LockerInternals, "core" | "acquire">,
   keys: readonly string[],
   options: ResolvedAcquire,
   minHoldMs: number,
 ): Promise<MinHold> {
   const { core } = internals;
-  const longer = { ...options, ttlMs: Math.max(minHoldMs, options.ttlMs) };
-  const leases = await (options.waitMs === 0
+  const [key = ""] = keys;
+  const startedAt = core.system.nowIncludingSuspend();
+  const isTry = options.waitMs === 0;
+  const hold: Hold = { lengthMs: minHoldMs, triedAt: isTry ? startedAt : undefined };
+  const longer = { ...options, ttlMs: Math.max(minHoldMs, options.ttlMs), hold };
+  const leases = await (isTry
     ? acquireUnlessHeld(internals, keys, longer, minHoldMs)
     : internals.acquire(keys, longer));
 
@@ -39,7 +50,7 @@ export async function acquireWithMinHold(
 
   /**
    * Suppose the lock is only on A and B when its process ends, and B then restarts. Nobody heals the lock, so
-   * B and C would grant the key as soon as B's quarantine is over.
+   * once B's quarantine is over, B and C would grant the key to any call without a hold.
    */
   async function copyToAll(lease: HeldLease): Promise<void> {
     const outlastsQuarantine = endsAt > after(core.system.now(), core.clockBounds.maxValidityMs);
@@ -57,13 +68,20 @@ export async function acquireWithMinHold(
     either(core.closing, options.signal),
     Promise.all(leases.map(copyToAll)),
   );
-  if (options.signal?.aborted === true) {
+  const now = core.system.nowIncludingSuspend();
+  if (options.signal?.aborted === true || isTooLate(hold, now)) {
     // The work hasn't started, so the hold would only make the other hosts skip it.
     for (const lease of leases) lease.keepLockUntil(undefined);
     await Promise.all(leases.map((lease) => lease.releaseInBatch()));
-    throwIfInterrupted(core.closing, keys[0] ?? "", options.signal);
+    throwIfInterrupted(core.closing, key, options.signal);
+    throw tooLateError(key, hold, elapsedMs(startedAt, now));
   }
   return { leases, release: () => Promise.all(leases.map(release)) };
+}
+
+function tooLateError(key: string, { lengthMs }: Hold, waitedMs: number): NoQuorumError {
+  const cause = `the grant took ${formatMs(waitedMs)}, so the job may have run elsewhere under a ${formatMs(lengthMs)} hold that has since ended`;
+  return new NoQuorumError({ key, waitedMs }, { cause, nextStep: `use a longer hold, or ${CHECK_SLOWNESS}` });
 }
 
 /** Short enough for every waiting host to see the winner's hold. */
@@ -74,12 +92,13 @@ const GRANTS_NO_OTHER: ReadonlySet<VoteReport["vote"]> = new Set(["granted", "qu
  * Doesn't wait for a holder, but does wait for the servers. If every host gave up during a quarantine, nobody
  * would run this period's job.
  *
- * It only waits for half of the hold while the servers that it can't see could be a quorum. Suppose this host
+ * It doesn't wait for a quarantine that outlasts the hold, since the grant would come too late. And it only
+ * waits for half of the hold while the servers that it can't see could be a quorum. Suppose this host
  * alone is cut off, while another runs the job. If it got the key after that hold had ended, it would run the
  * job again.
  */
 async function acquireUnlessHeld(
-  { core, acquire }: LockerInternals,
+  { core, acquire }: Pick<LockerInternals, "core" | "acquire">,
   keys: readonly string[],
   options: ResolvedAcquire,
   minHoldMs: number,
@@ -89,6 +108,7 @@ async function acquireUnlessHeld(
   const closing = core.drain.closingFor(options);
   const quarantineWaitMs = defaultWaitMs(resolved.deployment.quarantineMs);
   const outageWaitMs = Math.min(minHoldMs / 2, quarantineWaitMs);
+  const longestWaitMs = Math.min(minHoldMs, outageWaitMs + quarantineWaitMs);
   let waitedMs = 0;
   let blindMs = 0;
 
@@ -98,6 +118,7 @@ async function acquireUnlessHeld(
       return await acquire(keys, options);
     } catch (error) {
       if (!(error instanceof QuarantinedError || error instanceof NoQuorumError)) throw error;
+      if (!mayVoteWithin(core, error.votes, minHoldMs - waitedMs)) throw error;
       if (!hasWarned) reporter.warn({ code: "LONG_WAIT", message: `still waiting: ${error.message}`, key });
 
       const delayMs = Math.min(MAX_RETRY_DELAY_MS, minHoldMs / 4) * (0.5 + system.random() / 2);
@@ -108,7 +129,14 @@ async function acquireUnlessHeld(
       const grantingNoOther = error.votes.filter(({ vote }) => GRANTS_NO_OTHER.has(vote)).length;
       waitedMs += tookMs;
       if (core.endpoints.length - grantingNoOther >= core.quorum) blindMs += tookMs;
-      if (blindMs >= outageWaitMs || waitedMs >= outageWaitMs + quarantineWaitMs) throw error;
+      if (blindMs >= outageWaitMs || waitedMs >= longestWaitMs) throw error;
     }
   }
+}
+
+/** A backend that was too young at the start of a try stays so for that try. */
+function mayVoteWithin({ quorum }: LockerCore, votes: readonly VoteReport[], leftMs: number): boolean {
+  const mayVote = ({ vote, cause, remainingMs = 0 }: VoteReport): boolean =>
+    vote !== "quarantined" || (cause !== "hold" && remainingMs < leftMs);
+  return votes.length === 0 || isEnough(quorum, votes, mayVote);
 }

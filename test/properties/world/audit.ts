@@ -131,7 +131,10 @@ export class Audit {
     const hold = history.holds.find((each) => each.ownerHash === hash);
     const host = hold?.call.continuesOn ?? hosts.find(({ name }) => owner.startsWith(`${name}-`));
     if (host?.endsAtMs !== Infinity) return false;
-    if (hold !== undefined) return (hold.releasedAtMs ?? Infinity) <= sinceMs;
+    if (hold !== undefined) {
+      const holdEndsAtMs = hold.fromMs + minHoldMsOf(hold.call.step) * FASTEST_CLOCK;
+      return Math.max(hold.releasedAtMs ?? Infinity, holdEndsAtMs) <= sinceMs;
+    }
 
     // It belongs to an attempt that failed, or to a recipe.
     const calls = history.calls.filter((call) => call.host === host);

@@ -79,6 +79,8 @@ export class StragglerWait {
     // Suppose A is down, B has refused, and C is slower than B. Giving up now would report a held lock as an
     // outage.
     if (isRefusalUnconfirmed(tally)) return true;
+    // Likewise if A and B have lost a hold, and only C can still tell that the job has run.
+    if (states.includes("young") && !states.includes("held")) return true;
 
     // A call whose wait is over retries after a split vote, but not if the lock is held. It can only
     // distinguish the two by knowing whether it got any votes itself. Likewise, a minimum hold only waits

@@ -58,7 +58,7 @@ export function acquireError(
     case "quarantined":
       return new QuarantinedError(
         { ...data, retryAfterMs: freeInMs(lost.tally, votes.map(presumedWaitMs)) },
-        startupHint(core),
+        startupHint(core, votes),
       );
     case "no-quorum":
       return new NoQuorumError(data, blankAdvice(core, votes) ?? lateGrantCause(lost.tooLateMs));
@@ -87,8 +87,9 @@ function presumedWaitMs({ vote, remainingMs = Infinity }: VoteReport): number {
   return vote === "not-awaited" ? 0 : remainingMs;
 }
 
-function startupHint({ servers, endpoints }: LockerCore): string | undefined {
-  const mayBeNew = !servers.hasStarted && endpoints.every(({ backend }) => !backend.capabilities.durable);
+function startupHint({ servers, endpoints }: LockerCore, votes: readonly VoteReport[]): string | undefined {
+  const noneCounts = !servers.hasStarted || votes.every(({ cause }) => cause === "hold");
+  const mayBeNew = noneCounts && endpoints.every(({ backend }) => !backend.capabilities.durable);
   return mayBeNew ? INIT_FIRST : undefined;
 }
 

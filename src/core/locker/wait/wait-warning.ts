@@ -1,4 +1,6 @@
-/** Tells the user why a call is still waiting. */
+/** Tells the user why a call is still waiting, or why its job keeps being skipped. */
+import { formatMs, formatValue } from "../../errors/format.js";
+import { overdueAgeMs } from "../../protocol/hold.js";
 import { failureReason } from "../../protocol/tally.js";
 import { causeKinds } from "../status/availability.js";
 import { warnIfQuorumLost } from "../status/outage-warnings.js";
@@ -30,4 +32,23 @@ export function warnOfLoss(call: Call, lost: LostAttempt): void {
   const waitedMs = wait.ofCall.waitedMs();
   const { message } = acquireError(core, lost, { key, attempts, waitedMs, here, holder: undefined });
   core.reporter.warn({ code: "LONG_WAIT", message: `still waiting: ${message}`, key });
+}
+
+/**
+ * A try with a hold skips in silence, because another host has just run its job. But the key may also be held
+ * by a run that hangs, or by etcd, which restarts every TTL at an election. Nobody runs the job then.
+ */
+export function warnIfOverdue({ core, key, options: { hold } }: Call, lost: LostAttempt): void {
+  if (hold?.triedAt === undefined || !isRefusal(lost)) return;
+
+  const { system, resolved, reporter } = core;
+  const lateByMs = Math.max(...resolved.backends.map(({ capabilities }) => capabilities.lateByMs));
+  const slackMs = 2 * resolved.deployment.clockSkewMs + lateByMs;
+  const ageMs = overdueAgeMs(lost.tally, hold, { wallMs: system.wallMs(), slackMs });
+  if (ageMs === undefined || reporter.recordIncident(`overdue ${key}`) === "ongoing") return;
+
+  const message =
+    `skipped, because lock ${formatValue(key)} has been held for ${formatMs(ageMs)}, well beyond its ` +
+    `${formatMs(hold.lengthMs)} minimum hold. An earlier run may be stuck, so find its holder with quorum-lock inspect`;
+  reporter.warn({ code: "LONG_HOLD", message, key });
 }

@@ -85,6 +85,10 @@ export class Waiter {
 
   /** All backends are asked if this locker's latest attempts suggest that a quorum would be of no use. */
   #approach(leftMs: number, now: Instant): Approach {
+    // Nobody heals the lock of a hold, so it must reach every backend. A slow one would miss it if it were
+    // only asked later.
+    if (this.#call.options.hold !== undefined) return "all";
+
     const { waitQueue, orderCheck } = this.#call.context;
     const hasTicket = this.#queued !== undefined;
     const expectsTrouble =

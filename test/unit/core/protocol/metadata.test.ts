@@ -11,6 +11,7 @@ import {
   parseMetadata,
   quarantineLeftMs,
   hasNewerFormat,
+  intactForMs,
   isAfterEviction,
   longestAttemptMs,
   mayRestoreLocks,
@@ -28,7 +29,7 @@ const EXPECTED: MetadataExpectation = {
   origin: "run1.hist1",
   quarantineMs: 62_000,
 };
-const FRESH = { id: "c0ffee", nowMs: 1_000 };
+const FRESH = { id: "c0ffee", nowMs: 1_000, wallMs: 5_000_000 };
 
 /** The record of a server that has just been stamped. */
 function stamped(expected: MetadataExpectation = EXPECTED, fresh = FRESH): Metadata {
@@ -54,6 +55,7 @@ const records: fc.Arbitrary<Metadata> = fc.record({
   quarantinedUntil: fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
   quarantineMs: fc.nat(),
   stamp: fc.option(stamps, { nil: undefined }),
+  intactSinceMs: fc.option(fc.nat(FRESH.wallMs), { nil: undefined }),
   newerFields: fc.option(fc.stringMatching(/^[\w=.-]{1,9}( [\w=.-]{1,9}){0,3}$/), { nil: undefined }),
 });
 
@@ -68,7 +70,7 @@ describe("a metadata record", () => {
 
   test("passes to a successor with its quarantine and its time of data loss, but only from the predecessor", () => {
     const found = stamped();
-    const later = { id: "beef", nowMs: 9_000 };
+    const later = { ...FRESH, id: "beef", nowMs: 9_000 };
     const after = (predecessor: string) =>
       metadataOf(found, { ...EXPECTED, origin: "next", predecessor }, later);
 
@@ -111,25 +113,25 @@ describe("a metadata record", () => {
   test("is created blank if there is none", () => {
     const made = metadataOf(undefined, EXPECTED, FRESH);
     expect(made).toEqual({ incarnation: "v.run1.hist1.c0ffee", quarantinedUntil: 0, quarantineMs: 62_000 });
-    expect(metadataOf(made, EXPECTED, { id: "other", nowMs: 9_999 })).toBe(made);
+    expect(metadataOf(made, EXPECTED, { ...FRESH, id: "other", nowMs: 9_999 })).toBe(made);
   });
 
   test("of another origin passes its stamp on to the new record", () => {
     const before = stamped({ ...EXPECTED, origin: "run1.hist10" });
-    const made = metadataOf(before, EXPECTED, { id: "beef", nowMs: 5_000 });
+    const made = metadataOf(before, EXPECTED, { ...FRESH, id: "beef", nowMs: 5_000 });
     expect(made).toMatchObject({ incarnation: "v.run1.hist1.beef", stamp: STAMP, quarantinedUntil: 67_000 });
   });
 
   test("gets a new incarnation after a loss: at once if in service, otherwise once half the quarantine has passed", () => {
     const before = { ...stamped({ ...EXPECTED, losses: 1 }), quarantinedUntil: 0 };
-    const made = metadataOf(before, { ...EXPECTED, losses: 2 }, { id: "beef", nowMs: 5_000 });
+    const made = metadataOf(before, { ...EXPECTED, losses: 2 }, { ...FRESH, id: "beef", nowMs: 5_000 });
     expect(made).toMatchObject({
       incarnation: "v.run1.hist1.2.beef",
       quarantinedUntil: 67_000,
     });
     const more = { ...EXPECTED, losses: 3, hasEvicted: true };
-    expect(metadataOf(made, more, { id: "f00d", nowMs: 35_999 })).toBe(made);
-    expect(metadataOf(made, more, { id: "f00d", nowMs: 36_000 })).toMatchObject({
+    expect(metadataOf(made, more, { ...FRESH, id: "f00d", nowMs: 35_999 })).toBe(made);
+    expect(metadataOf(made, more, { ...FRESH, id: "f00d", nowMs: 36_000 })).toMatchObject({
       incarnation: "v.run1.hist1.3.f00d-evicted",
       quarantinedUntil: 98_000,
     });
@@ -186,6 +188,7 @@ describe("a metadata record", () => {
           quarantinedUntil: skipsQuarantine ? 0 : 63_000,
           quarantineMs: 62_000,
           stamp: STAMP,
+          intactSinceMs: skipsQuarantine ? undefined : FRESH.wallMs,
           newerFields: each.newerFields,
         });
       }),
@@ -195,21 +198,22 @@ describe("a metadata record", () => {
   test("keeps its incarnation through evictions while it is blank, and its stamp blames them", () => {
     const evicting = (losses: number) => ({ ...EXPECTED, losses, hasEvicted: true });
     const blank = metadataOf(undefined, evicting(1), FRESH);
-    expect(metadataOf(blank, evicting(2), { id: "beef", nowMs: 900_000 })).toBe(blank);
+    expect(metadataOf(blank, evicting(2), { ...FRESH, id: "beef", nowMs: 900_000 })).toBe(blank);
     expect(isAfterEviction(stamped(evicting(2)).incarnation)).toBe(true);
   });
 });
 
 describe("a clock that was set back", () => {
-  const made = stamped(EXPECTED, { id: "c0ffee", nowMs: 7_200_000 });
+  const made = stamped(EXPECTED, { ...FRESH, id: "c0ffee", nowMs: 7_200_000 });
 
   test("caps the quarantine at one full quarantine from now, and leaves the rest of the metadata record alone", () => {
     const capped = metadataOf(made, EXPECTED, {
       id: "beef",
       nowMs: 1_000,
+      wallMs: FRESH.wallMs,
     });
     expect(capped).toEqual({ ...made, quarantinedUntil: 63_000 });
-    expect(metadataOf(capped, EXPECTED, { id: "beef", nowMs: 1_000 })).toBe(capped);
+    expect(metadataOf(capped, EXPECTED, { ...FRESH, id: "beef", nowMs: 1_000 })).toBe(capped);
   });
 
   test("also caps it if the backend has evicted more keys since", () => {
@@ -217,7 +221,7 @@ describe("a clock that was set back", () => {
     const capped = metadataOf(
       before,
       { ...EXPECTED, losses: 2, hasEvicted: true },
-      { id: "beef", nowMs: 1_000 },
+      { ...FRESH, id: "beef", nowMs: 1_000 },
     );
     expect(capped).toEqual({ ...before, quarantinedUntil: 63_000 });
   });
@@ -229,7 +233,7 @@ describe("a clock that was set back", () => {
     fc.assert(
       fc.property(fc.nat(200_000), fc.nat(200_000), (quarantinedUntil, nowMs) => {
         const found = ends(quarantinedUntil);
-        const left = quarantineLeftMs(metadataOf(found, EXPECTED, { id: "beef", nowMs }), nowMs);
+        const left = quarantineLeftMs(metadataOf(found, EXPECTED, { ...FRESH, id: "beef", nowMs }), nowMs);
         expect(left).toBeLessThanOrEqual(62_001);
         expect(left).toBeGreaterThanOrEqual(Math.min(62_000, quarantineLeftMs(found, nowMs)));
       }),
@@ -290,4 +294,49 @@ test("a quarantined server restores locks once every attempt from before its res
   const mayAfter = (ageMs: number) =>
     mayRestoreLocks({ quarantineMs: 9_000, remainingMs: 9_000 - ageMs }, FIGURES);
   expect([2_446, 2_447].map(mayAfter)).toEqual([false, true]);
+});
+
+describe("the time since which a server has kept its locks", () => {
+  const RUNNING = { ...EXPECTED, intactMs: 900_000 };
+  const ageOf = (metadata: Metadata | undefined, laterMs = 0): number =>
+    intactForMs(metadata ?? expect.fail("no record"), {
+      nowMs: FRESH.nowMs + laterMs,
+      wallMs: FRESH.wallMs + laterMs,
+    });
+
+  test("is its start if it shows no sign of a loss, and otherwise now, while the quarantine always begins now", () => {
+    expect([ageOf(stamped(RUNNING)), ageOf(stamped(), 5)]).toEqual([900_000, 5]);
+    expect(stamped(RUNNING).quarantinedUntil).toBe(63_000);
+
+    const fromSnapshot = { ...stamped(), intactSinceMs: 1 };
+    expect(ageOf(metadataOf(fromSnapshot, { ...RUNNING, origin: "run2" }, FRESH))).toBe(900_000);
+  });
+
+  test("is now after an operator's stamp, and no later incarnation moves it back", () => {
+    const current = stamped(RUNNING);
+    const write = { incarnation: current.incarnation, stamp: STAMP, skipsQuarantine: false };
+    const changed = metadataStamped(current, write, { expected: RUNNING, fresh: FRESH });
+    expect([ageOf(changed), ageOf(metadataOf(changed, { ...RUNNING, origin: "other" }, FRESH))]).toEqual([
+      0, 0,
+    ]);
+  });
+
+  test("doesn't exist without a restart guard", () => {
+    expect(ageOf(stamped({ ...RUNNING, durability: "off" }))).toBe(Infinity);
+  });
+
+  test("is the start of the quarantine if an older version has copied the field into a new incarnation", () => {
+    const copied = formatMetadata(stamped(RUNNING)).replace("c0ffee", "beef");
+    expect(copied).toMatch(/ intact=\S*c0ffee\/4100000$/);
+    expect(ageOf(parseMetadata(copied), 7)).toBe(7);
+    expect(formatMetadata(parseMetadata(copied) as Metadata)).not.toContain("intact=");
+  });
+
+  test("starts over if the clock has been set back by more than a quarantine", () => {
+    const found = { ...stamped(), quarantinedUntil: 0 };
+    const after = (backMs: number) =>
+      metadataOf(found, EXPECTED, { ...FRESH, wallMs: FRESH.wallMs - backMs });
+    expect(after(62_000)).toBe(found);
+    expect(after(62_001)).toEqual({ ...found, intactSinceMs: FRESH.wallMs - 62_001 });
+  });
 });

@@ -1,8 +1,9 @@
 import { describe, expect, test } from "vitest";
 import type { Locker } from "../../../../src/index.js";
-import { startedClient, startedStage, wipe, type ClientOptions } from "../locker/stage.js";
+import { startedClient, startedStage, wipe, type ClientOptions, type Stage } from "../locker/stage.js";
 
 const DEFAULTS = { ttlMs: 10_000, maxValidityMs: 30_000, fanOut: "auto" } as const;
+const HOUR_MS = 3_600_000;
 const noWork = (): void => undefined;
 
 async function setUp(options: ClientOptions = {}) {
@@ -28,9 +29,9 @@ describe.each([
       "returns at once": (locker) => locker.tryWithLock("k", { minHoldMs }, noWork),
       "returns just before the end": (locker, sleep) =>
         locker.tryWithLock("k", { minHoldMs }, () => sleep(minHoldMs - 500)),
-      throws: (locker) => locker.withLock("k", { minHoldMs }, () => expect.fail("failed")).catch(noWork),
-      "releases its lease": (locker) => locker.withLock("k", { minHoldMs }, (lease) => lease.release()),
-      "has several keys": (locker) => locker.withLock(["j", "k"], { minHoldMs }, noWork),
+      throws: (locker) => locker.tryWithLock("k", { minHoldMs }, () => expect.fail("failed")).catch(noWork),
+      "releases its lease": (locker) => locker.tryWithLock("k", { minHoldMs }, (lease) => lease.release()),
+      "has several keys": (locker) => locker.tryWithLock(["j", "k"], { minHoldMs }, noWork),
     };
 
   test.each(Object.entries(ENDINGS))("ends on time if the callback %s", async (_how, call) => {
@@ -61,7 +62,7 @@ describe.each([
 
   test("lets a waiter in when it ends", async () => {
     const { stage, locker, rival } = await setUp();
-    await stage.wait(locker.withLock("k", { minHoldMs }, noWork));
+    await stage.wait(locker.tryWithLock("k", { minHoldMs }, noWork));
     const waitedMs = await stage.lasting(rival.acquire("k", { waitMs: 2 * minHoldMs }));
     expect(waitedMs).toBeGreaterThan(minHoldMs - 100);
     expect(waitedMs).toBeLessThan(minHoldMs + 1_000);
@@ -92,13 +93,13 @@ test("a long hold also reaches a server that was away at the start, and so survi
 test("a long hold is on every server before the callback starts", async () => {
   const { stage, locker, links } = await setUp();
   links[2]?.setDelay({ toMs: [50, 50], backMs: [50, 50] });
-  const owners = await stage.wait(locker.withLock("k", { minHoldMs: 600_000 }, () => stage.owners("k")));
-  expect(owners).not.toContain(undefined);
+  const ran = await stage.wait(locker.tryWithLock("k", { minHoldMs: 600_000 }, () => stage.owners("k")));
+  expect(ran?.result.filter(Boolean)).toHaveLength(3);
 });
 
 test("a release that is repeated after a fault still keeps the hold", async () => {
   const { stage, locker, links, isHeldAt } = await setUp();
-  await stage.wait(locker.withLock("k", { minHoldMs: 8_000 }, () => links.forEach((link) => link.kill())));
+  await stage.wait(locker.tryWithLock("k", { minHoldMs: 8_000 }, () => links.forEach((link) => link.kill())));
   for (const link of links) link.revive();
   expect([await isHeldAt(7_900), await isHeldAt(8_100)]).toEqual([true, false]);
 });
@@ -106,7 +107,7 @@ test("a release that is repeated after a fault still keeps the hold", async () =
 test("a holder whose lock was taken over doesn't shorten its successor's", async () => {
   const { stage, locker, rival, isHeldAt } = await setUp();
   await stage.wait(
-    locker.withLock("k", { minHoldMs: 1_000 }, async () => {
+    locker.tryWithLock("k", { minHoldMs: 1_000 }, async () => {
       await rival.admin.forceRelease("k");
       await rival.acquire("k", { ttlMs: 20_000, keepAlive: false });
     }),
@@ -126,7 +127,7 @@ test("a call that is aborted before its callback starts leaves no hold", async (
   links[2]?.setDelay({ toMs: [300, 300], backMs: [300, 300] });
   const controller = new AbortController();
   const options = { minHoldMs: 600_000, signal: controller.signal };
-  const call = locker.withLock("k", options, () => expect.fail("it ran"));
+  const call = locker.tryWithLock("k", options, () => expect.fail("it ran"));
   await stage.time.advance(200);
   expect((await stage.owners("k")).filter(Boolean)).toHaveLength(2);
 
@@ -135,12 +136,86 @@ test("a call that is aborted before its callback starts leaves no hold", async (
   expect(await isHeldAt(5_000)).toBe(false);
 });
 
+/** The servers restarted so long ago that they can't have lost a hold, but their quarantine is yet to start. */
+async function restartedLongAgo(stage: Stage, indexes?: readonly number[]): Promise<void> {
+  wipe(stage, indexes);
+  await stage.time.advance(HOUR_MS);
+}
+
 test("exactly one host runs a job whose time falls into a quarantine", async () => {
   const { stage, locker, rival } = await setUp();
-  wipe(stage);
-  const calls = [locker, rival].map((host) => host.tryWithLock("k", { minHoldMs: 5_000 }, () => "ran"));
-  const results = await stage.wait(Promise.all(calls));
-  expect(results.flatMap((each) => each?.result ?? [])).toEqual(["ran"]);
+  await restartedLongAgo(stage);
+  const calls = Promise.all(
+    [locker, rival].map((host) => host.tryWithLock("k", { minHoldMs: 60_000 }, () => "ran")),
+  );
+  expect(await stage.lasting(calls)).toBeGreaterThan(DEFAULTS.maxValidityMs);
+  expect((await calls).flatMap((each) => each?.result ?? [])).toEqual(["ran"]);
+});
+
+test("a try fails at once in a quarantine that outlasts its hold", async () => {
+  const { stage, locker } = await setUp();
+  await restartedLongAgo(stage);
+  const call = locker.tryWithLock("k", { minHoldMs: 20_000 }, () => expect.fail("it ran"));
+  expect(await stage.lasting(call)).toBeLessThan(100);
+  expect((await stage.error(call)).message).toMatch(/Locking resumes in 3\d/);
+});
+
+test.each([
+  ["its requests", { toMs: [1_500, 1_500], backMs: [0, 0] }],
+  ["its replies", { toMs: [0, 0], backMs: [1_500, 1_500] }],
+] as const)("a try never runs its job after the hold's length, if %s are slow", async (_, delay) => {
+  const { stage, locker, links, isHeldAt } = await setUp();
+  for (const link of links) link.setDelay(delay);
+  const error = await stage.error(locker.tryWithLock("k", { minHoldMs: 1_000 }, () => expect.fail("it ran")));
+  expect([error.code, error.message]).toEqual(["NO_QUORUM", expect.stringContaining("Use a longer hold")]);
+  expect(await isHeldAt(5_000)).toBe(false);
+});
+
+test("a hold is asked of every server at once, although other locks ask only a quorum", async () => {
+  const { stage, locker, events } = await setUp();
+  for (let i = 0; i < 10; i++) await stage.wait(locker.withLock("warm", noWork));
+  await stage.wait(locker.tryWithLock("k", { minHoldMs: 5_000 }, noWork));
+  const [plain, hold] = events("acquired").slice(-2);
+  const isLeftOut = ({ vote }: { readonly vote: string }): boolean => vote === "not-asked";
+  expect([plain?.votes.some(isLeftOut), hold?.votes.some(isLeftOut)]).toEqual([true, false]);
+});
+
+test("withLock only waits for a hold if it is told to", async () => {
+  const { stage, locker } = await setUp();
+  const error = await stage.error(locker.withLock("k", { minHoldMs: 5_000 }, () => expect.fail("it ran")));
+  expect(error).toMatchObject({ code: "INVALID_OPTION", option: "waitMs" });
+  expect(error.message).toContain("Use tryWithLock");
+
+  const throttled = () => locker.withLock("k", { minHoldMs: 5_000, waitMs: 10_000 }, () => "ran");
+  expect(await stage.wait(throttled())).toBe("ran");
+  expect(await stage.lasting(throttled())).toBeGreaterThan(4_900);
+});
+
+describe("a skip", () => {
+  const HOLD = { minHoldMs: 300_000 };
+
+  test.each([
+    [1_000, []],
+    [320_000, []],
+    [HOUR_MS, ["LONG_HOLD"]],
+  ])("%i ms after a run that hangs has begun warns %j", async (afterMs, expected) => {
+    const { stage, locker, rival, events } = await setUp();
+    void rival.tryWithLock("k", HOLD, () => new Promise(noWork));
+    await stage.time.advance(afterMs);
+    expect(await stage.wait(locker.tryWithLock("k", HOLD, noWork))).toBeUndefined();
+    expect(events("warning").map(({ code }) => code)).toEqual(expected);
+  });
+
+  test("warns once for a host that tries every minute, and names the key and the times", async () => {
+    const { stage, locker, rival, events } = await setUp();
+    void rival.tryWithLock("k", HOLD, () => new Promise(noWork));
+    for (let minutes = 1; minutes <= 20; minutes++) {
+      await stage.time.advance(60_000);
+      await stage.wait(locker.tryWithLock(["j", "k"], HOLD, noWork));
+    }
+    const message = expect.stringMatching(/held for 6m\d?s?, well beyond its 5m minimum hold/) as string;
+    expect(events("warning")).toEqual([{ code: "LONG_HOLD", key: "k", message }]);
+  });
 });
 
 test("a host that is cut off gives up before another host's hold has ended", async () => {
@@ -154,28 +229,28 @@ test("a host that is cut off gives up before another host's hold has ended", asy
 
 test("so does a host that is cut off from one server while another is quarantined", async () => {
   const { stage, locker, links, rival } = await setUp();
-  wipe(stage, [0]);
+  await restartedLongAgo(stage, [0]);
   links[2]?.kill();
-  await stage.wait(rival.tryWithLock("k", { minHoldMs: 20_000 }, noWork));
-  const cutOff = locker.tryWithLock("k", { minHoldMs: 20_000 }, () => expect.fail("it ran twice"));
+  await stage.wait(rival.tryWithLock("k", { minHoldMs: 40_000 }, noWork));
+  const cutOff = locker.tryWithLock("k", { minHoldMs: 40_000 }, () => expect.fail("it ran twice"));
   expect(await stage.error(cutOff)).toMatchObject({ code: "QUARANTINED" });
 });
 
 test("a job survives a short outage late in a quarantine", async () => {
   const { stage, locker, links } = await setUp();
-  wipe(stage);
+  await restartedLongAgo(stage);
   void stage.time.sleep(20_000).then(() => links.forEach((link) => link.kill()));
   void stage.time.sleep(20_400).then(() => links.forEach((link) => link.revive()));
-  const call = locker.tryWithLock("k", { minHoldMs: 30_000 }, () => "ran");
+  const call = locker.tryWithLock("k", { minHoldMs: 40_000 }, () => "ran");
   expect(await stage.wait(call)).toMatchObject({ result: "ran" });
 });
 
 test("a job survives the quarantine of one server while another is down", async () => {
   const { stage, locker, links } = await setUp();
-  wipe(stage, [0]);
+  await restartedLongAgo(stage, [0]);
   links[1]?.setDelay({ toMs: [3, 3], backMs: [3, 3] });
   links[2]?.kill();
-  const call = locker.tryWithLock("k", { minHoldMs: 5_000 }, () => "ran");
+  const call = locker.tryWithLock("k", { minHoldMs: 40_000 }, () => "ran");
   expect(await stage.wait(call)).toMatchObject({ result: "ran" });
 });
 

@@ -9,7 +9,13 @@ const NOW_MS = 1_000;
 
 function reader() {
   const location = { description: "the row" };
-  return new MetadataReader({ name: "b", deployment: ANY_DEPLOYMENT, durable: true, location });
+  return new MetadataReader({
+    monotonicMs: () => 0,
+    name: "b",
+    deployment: ANY_DEPLOYMENT,
+    durable: true,
+    location,
+  });
 }
 
 function readOf(text?: string, { origin = "here", serverId = "server" } = {}): Read<undefined> {

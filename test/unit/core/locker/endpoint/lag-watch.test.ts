@@ -73,7 +73,11 @@ test("the same goes for a locker that only renews its leases", async () => {
 
 test.for([
   ["a lock that isn't renewed", (locker: Locker) => locker.acquire("key", { keepAlive: false }), 5_000],
-  ["a minimum hold", (locker: Locker) => locker.withLock("key", { minHoldMs: 3_600_000 }, () => 0), 600_000],
+  [
+    "a minimum hold",
+    (locker: Locker) => locker.tryWithLock("key", { minHoldMs: 3_600_000 }, () => 0),
+    600_000,
+  ],
 ] as const)("%s reaches a backend that catches up just afterwards", async ([, lock, laterMs]) => {
   const { stage, locker, links, state } = await setUp();
   links[0]?.hang();
