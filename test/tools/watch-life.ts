@@ -9,7 +9,7 @@ export function watchLife(system: System): () => boolean {
   const working = new Set<Timer>();
   const { startTimer, cancelTimer } = { ...system };
   const watched: Pick<System, "refs" | "startTimer" | "cancelTimer"> = {
-    refs: { ref: () => void refs++, unref: () => void refs-- },
+    refs: { ref: () => void refs++, unref: () => void refs--, areAlone: () => false },
     startTimer(purpose, delayMs, run) {
       const timer = startTimer(purpose, delayMs, () => (working.delete(timer), run()));
       if (purpose === "work") working.add(timer);

@@ -109,7 +109,7 @@ export function isExpired(record: LockRecord, now: ClockReading): boolean {
 export interface AcquireRequest {
   readonly key: string;
   /**
-   * See `owner.ts`. At most 235 printable ASCII characters, without spaces or "|". Backends store and compare
+   * See `owner.ts`. At most 255 printable ASCII characters, without spaces or "|". Backends store and compare
    * all of it.
    */
   readonly owner: string;

@@ -1,7 +1,7 @@
 /**
  * The string that identifies a lock's owner on the backends: a random secret, a colon and a human-readable
  * label. The secret of a long lock ends with its TTL, as in `SECRET~120000:LABEL`. The writer of a read/write
- * lock adds "!" before the colon.
+ * lock adds "!" before the colon, and `quorum-lock run --min-hold` adds "@" and the id of its run.
  *
  * The secret is Redlock's unique value (Sanfilippo, "Distributed Locks with Redis"), and is new for each
  * attempt. If a client reused it, the delayed release of a failed attempt could delete the lock of its next
@@ -13,6 +13,7 @@ export const MAX_LABEL_BYTES = 64;
 
 const SEPARATOR = ":";
 const WRITER_MARK = "!";
+const RUN_MARK = "@";
 /** A label may contain "~" too, so only the secret is searched. */
 const LONG_TTL = /^[^:~]*~(\d+)/;
 /** Control characters, invisible characters and line breaks, which could falsify terminal or log output. */
@@ -33,6 +34,15 @@ export function ownerSuffix(label: string): string {
  */
 export function writerSuffix(suffix: string): string {
   return WRITER_MARK + suffix;
+}
+
+/** Marks an {@link ownerSuffix} with the id of a run whose outcome is recorded. The id has no ":" or "~". */
+export function runSuffix(runId: string, suffix: string): string {
+  return RUN_MARK + runId + suffix;
+}
+
+export function runIdOf(owner: string): string | undefined {
+  return secretOf(owner).split(RUN_MARK)[1];
 }
 
 export function isWriter(owner: string): boolean {

@@ -45,6 +45,8 @@ export type TimerPurpose = "work" | "watch";
 export interface Refs {
   ref(): void;
   unref(): void;
+  /** True if the process would exit but for these references. */
+  areAlone(): boolean;
 }
 
 /** One iteration of the event loop, during which requests are collected into batches. @internal */

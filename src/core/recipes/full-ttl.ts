@@ -36,14 +36,19 @@ const NOT_EXTENDED = {
  * Resolves to the leases of `acquire` once a quorum stores their full TTL. If that fails, it releases them,
  * and starts over or rejects with `NO_QUORUM`. Resolving anyway would turn "once an hour" into "every 30
  * seconds" if the process then exited.
+ *
+ * `withRaisedToken` picks a lease that needs such an extension even if its TTL is short, because the
+ * backends have yet to store its token.
  */
 export async function withFullTtl<T extends HeldLease | readonly HeldLease[]>(
   core: LockerCore,
   options: ResolvedAcquire,
   wait: Wait,
   acquire: () => Promise<T>,
+  withRaisedToken?: (held: T) => HeldLease,
 ): Promise<T> {
-  if (options.ttlMs <= core.clockBounds.maxValidityMs) return acquire();
+  const isLong = options.ttlMs > core.clockBounds.maxValidityMs;
+  if (!isLong && withRaisedToken === undefined) return acquire();
 
   const { ttlMs, signal } = options;
   const closing = core.drain.closingFor(options);
@@ -55,7 +60,8 @@ export async function withFullTtl<T extends HeldLease | readonly HeldLease[]>(
     // An unanswered extension may still be executed, so giving up early risks the very lock that this file
     // prevents.
     const withinMs = Math.max(wait.leftMs(), core.retryWindowMs);
-    const failure = await extendAll(core, leases, { ttlMs, withinMs, interruption: either(closing, signal) });
+    const due = isLong || withRaisedToken === undefined ? leases : [withRaisedToken(held)];
+    const failure = await extendAll(core, due, { ttlMs, withinMs, interruption: either(closing, signal) });
     if (failure === undefined) {
       for (const lease of leases) lease.adoptTtl(ttlMs);
       return held;
@@ -65,7 +71,10 @@ export async function withFullTtl<T extends HeldLease | readonly HeldLease[]>(
     throwIfInterrupted(closing, failure.key, signal);
     if (wait.leftMs() === 0) {
       const waitedMs = wait.waitedMs();
-      throw new NoQuorumError({ ...failure, attempts, waitedMs, retryAfterMs: undefined }, NOT_EXTENDED);
+      throw new NoQuorumError(
+        { ...failure, attempts, waitedMs, retryAfterMs: undefined },
+        isLong ? NOT_EXTENDED : {},
+      );
     }
   }
 }

@@ -102,16 +102,15 @@ async function campaign(
 
 /** Runs the function once, and steps down. */
 async function serve(
-  { core: { fairnessPause, draining, reporter } }: RecipeContext,
+  { core: { fairnessPause, draining, reporter }, nesting }: RecipeContext,
   lease: HeldLease,
   { signal, work }: { readonly signal: AbortSignal | undefined; readonly work: LeaderFunction },
 ): Promise<TermOutcome> {
-  const scope = new CallbackScope(lease, { key: lease.key });
+  const scope = new CallbackScope(lease, { key: lease.key, around: nesting.aroundPlain([lease.key], lease) });
   Object.defineProperty(lease, LEADERSHIP, { value: leadershipOf(lease, scope.signal) });
   const stopping = either(draining, signal);
   const askToStop = (): void => scope.abort(stopReasonOf(signal));
-  // Closing without a drain loses the lease in the same tick. Deferring the abort lets that loss be the
-  // reason.
+  // Closing without a drain aborts the signal in the same tick. Deferring this abort lets that be the reason.
   const stopListening = stopping.listen(() =>
     signal?.aborted === true ? askToStop() : queueMicrotask(askToStop),
   );
@@ -127,7 +126,7 @@ async function serve(
 
   const [outcome] = await Promise.allSettled([scope.run((own) => untilStopped(work, own))]);
   stopListening();
-  const loss = lossOf(lease);
+  const loss = scope.closedError ?? lossOf(lease);
   const hasStopped = outcome.status === "fulfilled";
   const hasReturnedEarly = hasStopped && loss === undefined && !stopping.interrupted();
   await lease.release();
@@ -179,12 +178,13 @@ function leadershipOf({ key, core: { system, reporter } }: HeldLease, signal: Ab
  * A function that is asked to stop may do so by throwing the abort error, or one that it has caused, such as
  * a guard's rollback.
  */
-async function untilStopped(work: LeaderFunction, lease: Lease): Promise<void> {
+async function untilStopped(work: LeaderFunction, lease: Lease): Promise<unknown> {
   const { signal } = lease;
   try {
-    await work(lease);
+    return await work(lease);
   } catch (error) {
     if (!signal.aborted || !hasObeyed(error, signal.reason)) throw error;
+    return undefined;
   }
 }
 

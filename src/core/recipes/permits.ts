@@ -1,6 +1,6 @@
 /**
  * A group of exclusive locks, `name#unit-1` and so on. Semaphores and read/write locks are built on it, with
- * `acquire-any.ts` and `acquire-all.ts`. One more lock, the gate, lets one caller at a time wait for all of
+ * `acquire-any.ts` and `writer.ts`. One more lock, the gate, lets one caller at a time wait for all of
  * them.
  */
 import { AbortedError, LockHeldError } from "../errors/errors.js";
@@ -79,14 +79,15 @@ export class Permits {
     }
   }
 
-  /** Takes the locks of one call, and rewrites its errors to show the name that the caller used. */
+  /** Takes the locks of one call, and rewrites its errors to show the name that the caller used. See `withFullTtl`. */
   async asGroup<T extends HeldLease | readonly HeldLease[]>(
     options: ResolvedAcquire,
     wait: Wait,
     acquire: () => Promise<T>,
+    withRaisedToken?: (held: T) => HeldLease,
   ): Promise<T> {
     try {
-      return await withFullTtl(this.context.core, options, wait, acquire);
+      return await withFullTtl(this.context.core, options, wait, acquire, withRaisedToken);
     } catch (error) {
       throw error instanceof Error ? this.#restated(error, wait) : error;
     }

@@ -1,11 +1,11 @@
 /**
  * A read/write lock, built from a fixed number of exclusive locks called slots. A reading process takes one
- * slot, which all of its readers share. A writer takes all slots.
+ * slot, which all of its readers share. A writer takes all slots, and the plain lock of the same name.
  */
-import { LockHeldError, type LeaseLostError, type LossReason } from "../errors/errors.js";
+import { InvalidOptionError, type LeaseLostError, type LossReason } from "../errors/errors.js";
 import { optionNames } from "../errors/validate.js";
 import type { HeldLease } from "../locker/hold/held-lease.js";
-import { runUnder } from "../locker/hold/run-under.js";
+import { runUnder, type RunUnderOptions } from "../locker/hold/run-under.js";
 import type { Lease } from "../locker/lease.js";
 import {
   rejectUnknownLockOptions,
@@ -13,13 +13,13 @@ import {
   type CallbackOptions,
   type ResolvedCallback,
 } from "../options/calls.js";
-import { writerSuffix } from "../protocol/owner.js";
-import { acquireAll } from "./acquire-all.js";
+import { blocksItself } from "./nesting.js";
 import { Permits } from "./permits.js";
 import { Readers, type Slot } from "./reader-slot.js";
 import { checkName, optionsAndCallback, type RecipeContext } from "./recipe.js";
-import { foundAround, runAround } from "./reentrant.js";
+import { enterCall, heldAround, ReentrantCall } from "./reentrant.js";
 import { joinLeases } from "./several-keys.js";
+import { acquireAsWriter } from "./writer.js";
 
 /**
  * Options for `withRead` and `withWrite`. They default to the locker's options. The readers of one locker
@@ -30,12 +30,24 @@ export type ReadWriteOptions = Pick<
   "ttlMs" | "waitMs" | "callbackTimeoutMs" | "signal" | "label"
 >;
 
+/** Options for `withWrite`. */
+export interface WriteOptions extends ReadWriteOptions {
+  /**
+   * Borrows the lease of an enclosing `withLock` of the same name, which must have set this option too. The
+   * writer then has that lease's token. Default false: such a call rejects with `LOCK_HELD` immediately.
+   */
+  readonly reentrant?: boolean | undefined;
+}
+
 /**
  * A reader's lease. It has no token, because a later reader's token could be lower than an earlier writer's.
  */
 export type ReadLease = Pick<Lease, "key" | "signal" | "remainingMs" | "assertHeld">;
 
-/** A writer's lease. Its token is higher than those of all earlier writers, so guards can check it. */
+/**
+ * A writer's lease. Its token is higher than those of all earlier writers and plain holders of its name, so
+ * guards can check it.
+ */
 export interface WriteLease extends ReadLease {
   readonly token: number;
 }
@@ -44,8 +56,8 @@ type ReadCallback<T> = (lease: ReadLease) => T | Promise<T>;
 type WriteCallback<T> = (lease: WriteLease) => T | Promise<T>;
 
 /**
- * Admits many readers or one writer, across all hosts. It doesn't exclude a plain lock or a semaphore of the
- * same name.
+ * Admits many readers or one writer, across all hosts. A writer also holds the plain lock of the same
+ * name, so it excludes `withLock`, `acquire`, a leader and `quorum-lock run`. Readers don't exclude those.
  */
 export interface ReadWriteLock {
   /**
@@ -56,12 +68,13 @@ export interface ReadWriteLock {
   withRead<T>(callback: ReadCallback<T>): Promise<T>;
   withRead<T>(options: ReadWriteOptions, callback: ReadCallback<T>): Promise<T>;
   /**
-   * Runs `callback` while no other reader or writer holds the lock. This acquires and renews 16 locks. If
-   * called inside `withRead` or `withWrite` on the same lock, it rejects with `LOCK_HELD` immediately,
-   * because waiting would deadlock.
+   * Runs `callback` while no reader, other writer or plain holder has the lock. This acquires and renews 17
+   * locks. If called inside `withRead`, `withWrite` or `withLock` on the same name, it rejects with
+   * `LOCK_HELD` immediately, because waiting would deadlock. So does a call for the plain lock inside
+   * `callback`, unless it is a `withLock` with `reentrant: true`.
    */
   withWrite<T>(callback: WriteCallback<T>): Promise<T>;
-  withWrite<T>(options: ReadWriteOptions, callback: WriteCallback<T>): Promise<T>;
+  withWrite<T>(options: WriteOptions, callback: WriteCallback<T>): Promise<T>;
 }
 
 /**
@@ -69,25 +82,12 @@ export interface ReadWriteLock {
  * readers.
  */
 export const SLOTS = 16;
-const KNOWN = optionNames<ReadWriteOptions>({
-  ttlMs: true,
-  waitMs: true,
-  callbackTimeoutMs: true,
-  signal: true,
-  label: true,
-});
+const NAMES = { ttlMs: true, waitMs: true, callbackTimeoutMs: true, signal: true, label: true } as const;
+const KNOWN = optionNames<ReadWriteOptions>(NAMES);
+const KNOWN_TO_WRITE = optionNames<WriteOptions>({ ...NAMES, reentrant: true });
 
 /** One locker's readers, by lock name. An entry exists only while it has readers. @internal */
 export type ReadersByName = Map<string, Readers>;
-
-/** A read or write that encloses the current call. */
-interface Around {
-  readonly name: string;
-  /** Undefined for a write. */
-  readonly slot: Slot | undefined;
-  isOver: boolean;
-  readonly outer: Around | undefined;
-}
 
 /** Throws `INVALID_KEY`. @internal */
 export function createReadWriteLock(
@@ -96,27 +96,11 @@ export function createReadWriteLock(
   readersByName: ReadersByName,
 ): ReadWriteLock {
   const slots = new Permits(context, { name: checkName(name), unit: "slot", count: SLOTS });
+  context.nesting.followPlainLocks();
 
   function resolve(options: ReadWriteOptions): ResolvedCallback {
     rejectUnknownLockOptions(options, KNOWN, "the options of a read or write");
     return resolveCallback(options, context.core.resolved);
-  }
-
-  /** The enclosing read or write of the same name, if any. */
-  function around(): Around | undefined {
-    let found = foundAround(readersByName) as Around | undefined;
-    while (found !== undefined && (found.isOver || found.name !== name)) found = found.outer;
-    return found;
-  }
-
-  async function runInside<T>(slot: Slot | undefined, callback: () => T | Promise<T>): Promise<T> {
-    const outer = foundAround(readersByName) as Around | undefined;
-    const call: Around = { name, slot, isOver: false, outer: outer?.isOver === true ? undefined : outer };
-    try {
-      return await runAround(readersByName, call, callback);
-    } finally {
-      call.isOver = true;
-    }
   }
 
   return {
@@ -127,53 +111,106 @@ export function createReadWriteLock(
       readersByName.set(name, readers);
       readers.calls++;
       try {
-        let slot!: Slot;
-        const outer = around();
-        await context.runCall(name, resolved, async (wait) => {
-          if (outer !== undefined && outer.slot === undefined) throw blocksItself(name);
-          // A nested read shares the outer read's slot. If it queued behind a writer that is waiting for the
-          // outer read, all three would deadlock.
-          slot = outer?.slot?.isInUse === true ? outer.slot.join() : await readers.enter(resolved, wait);
-          return slot.lease;
-        });
-        const how = { key: name, timeoutMs: resolved.callbackTimeoutMs, release: () => slot.leave() };
-        return await runUnder(slot.lease, how, (held) =>
-          runInside(slot, () => callback(leaseAs(name, held))),
-        );
+        return await read(slots, readers, resolved, callback);
       } finally {
         if (--readers.calls === 0) readersByName.delete(name);
       }
     },
-    async withWrite<T>(first: ReadWriteOptions | WriteCallback<T>, second?: WriteCallback<T>): Promise<T> {
-      const [options, callback] = optionsAndCallback("withWrite", first, second);
-      const resolved = resolve(options);
-      let leases: readonly HeldLease[] = [];
-      const reported = await context.runCall(name, resolved, async (wait) => {
-        if (around() !== undefined) throw blocksItself(name);
-        const asWriter = { ...resolved, ownerSuffix: writerSuffix(resolved.ownerSuffix) };
-        leases = await acquireAll(slots, asWriter, wait);
-        // Every earlier writer had a lower token in each slot, so the highest of these tokens exceeds all of
-        // theirs.
-        const last = leases.reduce((a, b) => (a.token > b.token ? a : b));
-        last.key = name;
-        return last;
-      });
-      const all = joinLeases(leases);
-      // Losing any slot loses the write lock, but events and metrics only follow the reported lease.
-      all.signal.addEventListener("abort", () => {
-        reported.lose((all.signal.reason as LeaseLostError).reason as LossReason);
-      });
-      return runUnder(all, { key: name, timeoutMs: resolved.callbackTimeoutMs }, (held) => {
-        const lease = Object.assign(leaseAs(name, held), { token: reported.token });
-        return runInside(undefined, () => callback(lease));
-      });
+    async withWrite<T>(first: WriteOptions | WriteCallback<T>, second?: WriteCallback<T>): Promise<T> {
+      const [options, callback] = optionsAndCallback<WriteOptions, WriteCallback<T>>(
+        "withWrite",
+        first,
+        second,
+      );
+      rejectUnknownLockOptions(options, KNOWN_TO_WRITE, "the options of a read or write");
+      const { reentrant = false, ...rest } = options;
+      if (typeof reentrant !== "boolean")
+        throw new InvalidOptionError("reentrant", "true or false", reentrant);
+      return write(slots, { ...resolve(rest), reentrant }, callback);
     },
   };
 }
 
-function blocksItself(name: string): LockHeldError {
-  const data = { key: name, votes: [], attempts: 0, waitedMs: 0, retryAfterMs: undefined };
-  return new LockHeldError(data, { kind: "enclosing-call" });
+async function read<T>(
+  { context, name }: Permits,
+  readers: Readers,
+  options: ResolvedCallback,
+  callback: ReadCallback<T>,
+): Promise<T> {
+  let slot!: Slot;
+  const outer = context.nesting.readOrWriteOf(name);
+  await context.runCall(name, options, async (wait) => {
+    if (outer?.kind === "write") throw blocksItself(name, "enclosing-call");
+    // A nested read shares the outer read's slot. If it queued behind a writer that is waiting for the outer
+    // read, all three would deadlock.
+    const mayShare = outer?.kind === "read" && outer.slot.isInUse;
+    slot = mayShare ? outer.slot.join() : await readers.enter(options, wait);
+    return slot.lease;
+  });
+
+  const how: RunUnderOptions = {
+    key: name,
+    timeoutMs: options.callbackTimeoutMs,
+    release: () => slot.leave(),
+    around: (work) => context.nesting.run({ kind: "read", keys: [name], slot }, work),
+  };
+  return runUnder(slot.lease, how, (held) => callback(leaseAs(name, held)));
+}
+
+async function write<T>(
+  slots: Permits,
+  options: ResolvedCallback & { readonly reentrant: boolean },
+  callback: WriteCallback<T>,
+): Promise<T> {
+  const { context, name } = slots;
+  const { call, leases } = await enterAsWriter(slots, options);
+  const plain = call.leaseOf(name);
+  const slotLeases = leases.filter((lease) => lease !== plain);
+  const all = joinLeases([plain, ...slotLeases]);
+
+  // Losing any lock loses the write lock, but events and metrics only follow the reported lease.
+  const [reported] = leases;
+  joinLeases(slotLeases).signal.addEventListener("abort", ({ target }) => {
+    reported?.lose(((target as AbortSignal).reason as LeaseLostError).reason as LossReason);
+  });
+
+  const how: RunUnderOptions = {
+    key: name,
+    timeoutMs: options.callbackTimeoutMs,
+    release: () => Promise.all([...slotLeases.map((lease) => lease.releaseInBatch()), call.leave()]),
+    around: (work) => call.run(() => context.nesting.run({ kind: "write", keys: [name] }, work)),
+  };
+  return runUnder(all, how, (held) => callback(Object.assign(leaseAs(name, held), { token: plain.token })));
+}
+
+/**
+ * `call` has the plain lock, and lends it to reentrant calls. `leases` are those that the writer has acquired
+ * itself, beginning with the one that events and metrics follow.
+ */
+async function enterAsWriter(
+  slots: Permits,
+  options: ResolvedCallback & { readonly reentrant: boolean },
+): Promise<{ readonly call: ReentrantCall; readonly leases: readonly HeldLease[] }> {
+  const { context, name } = slots;
+  const isInsideOwnKind = context.nesting.readOrWriteOf(name) !== undefined;
+  const hasLender = heldAround(context, name) !== undefined;
+  const borrows = hasLender && options.reentrant && !isInsideOwnKind;
+  const isInsidePlain = hasLender || context.nesting.isInsidePlain(name);
+  const call = borrows ? await enterCall(context, [name], options) : new ReentrantCall(context, options);
+
+  let leases: readonly HeldLease[] = [];
+  try {
+    const reported = await context.runCall(name, options, async (wait) => {
+      if (isInsideOwnKind) throw blocksItself(name, "enclosing-call");
+      if (isInsidePlain && !borrows) throw blocksItself(name, "enclosing-exclusive-call");
+      leases = await acquireAsWriter(slots, options, { wait, borrowed: borrows });
+      return Object.assign(leases[0] as HeldLease, { key: name });
+    });
+    return { call: borrows ? call : call.adopt(reported), leases };
+  } catch (error) {
+    void call.leave();
+    throw error;
+  }
 }
 
 /** The part of a lease that a callback sees, under the name that the caller used. */

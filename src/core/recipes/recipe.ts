@@ -5,24 +5,18 @@ import { notAFunctionError } from "../errors/validate.js";
 import { checkKey } from "../options/keys.js";
 import type { LockerCore } from "../locker/core.js";
 import type { HeldLease } from "../locker/hold/held-lease.js";
-import type { Acquire } from "../locker/hold/internals.js";
+import type { LockerInternals } from "../locker/hold/internals.js";
 import { awaitBriefly } from "../locker/vote/release.js";
 import type { ResolvedAcquire } from "../options/calls.js";
 import { LIMITS } from "../options/limits.js";
 import { either, within } from "../locker/time/interruption.js";
 import type { Wait } from "../locker/time/wait.js";
-import type { Acquired } from "../locker/vote/outcome.js";
+import type { Nesting } from "./nesting.js";
 
-export interface RecipeContext {
-  readonly core: LockerCore;
+export interface RecipeContext extends LockerInternals {
+  readonly nesting: Nesting;
   /** The keys that this locker holds. Only a hint: it is empty when there are too many to list. */
   readonly heldKeys: () => ReadonlySet<string>;
-  /** A whole call, which acquires all keys or none. */
-  readonly acquire: Acquire;
-  /** Wins one of the locks of a call. */
-  readonly win: (key: string, options: ResolvedAcquire, wait: Wait) => Promise<Acquired>;
-  /** Turns that into a lease, which has no events, logs or metrics unless its call ends up with it. */
-  readonly hold: (acquired: Acquired, options: ResolvedAcquire) => HeldLease;
   /** Runs a call that takes such locks within one wait, and reports its lease or its one failure. */
   readonly runCall: <T extends HeldLease>(
     name: string,

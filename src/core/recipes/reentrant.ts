@@ -7,7 +7,7 @@ import { formatValue, LockHeldError, type LocalLease } from "../errors/errors.js
 import { either, throwIfInterrupted } from "../locker/time/interruption.js";
 import type { HeldLease } from "../locker/hold/held-lease.js";
 import { LocalQueue } from "../locker/wait/local-queue.js";
-import type { ResolvedWithLock } from "../options/calls.js";
+import type { ResolvedAcquire } from "../options/calls.js";
 import { Wait } from "../locker/time/wait.js";
 import type { RecipeContext } from "./recipe.js";
 
@@ -41,7 +41,7 @@ function callsAround(context: RecipeContext): CallByKey | undefined {
 export async function enterCall(
   context: RecipeContext,
   keys: readonly string[],
-  options: ResolvedWithLock,
+  options: ResolvedAcquire,
 ): Promise<ReentrantCall> {
   const call = new ReentrantCall(context, options);
   try {
@@ -57,7 +57,7 @@ export async function enterCall(
 /** One call. It gets its leases, runs its callback, and then leaves exactly once. */
 export class ReentrantCall {
   readonly #context: RecipeContext;
-  readonly #options: ResolvedWithLock;
+  readonly #options: ResolvedAcquire;
   readonly #wait: Wait;
   /** The calls that enclosed this one when it began. */
   readonly outer: CallByKey;
@@ -77,7 +77,7 @@ export class ReentrantCall {
   /** The inner calls that have not left yet, each with a key that it has borrowed. */
   readonly #loans = new Map<ReentrantCall, string>();
 
-  constructor(context: RecipeContext, options: ResolvedWithLock) {
+  constructor(context: RecipeContext, options: ResolvedAcquire) {
     this.#context = context;
     this.#options = options;
     this.#wait = new Wait(context.core.system, options.waitMs);
@@ -115,13 +115,17 @@ export class ReentrantCall {
   async acquireRest(keys: readonly string[]): Promise<void> {
     const rest = keys.filter((key) => !this.has(key));
     if (rest.length > 0) {
-      for (const lease of await this.#context.acquire(rest, this.#options, this.#wait)) {
-        this.#cleanups.push(() => lease.releaseInBatch());
-        this.#leases.set(lease.key, lease);
-      }
+      for (const lease of await this.#context.acquire(rest, this.#options, this.#wait)) this.adopt(lease);
     }
     // A borrowed lease may have been lost during that wait.
     for (const lease of this.#leases.values()) lease.assertHeld();
+  }
+
+  /** Makes the lease this call's own, to lend and to release. */
+  adopt(lease: HeldLease): this {
+    this.#cleanups.push(() => lease.releaseInBatch());
+    this.#leases.set(lease.key, lease);
+    return this;
   }
 
   /** True while this call has a valid lease on the key. */

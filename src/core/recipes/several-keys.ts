@@ -1,6 +1,6 @@
 /** One lease that stands for the leases on several keys. */
 import { inspect, type InspectOptions } from "node:util";
-import { InvalidOptionError } from "../errors/errors.js";
+import { InvalidOptionError, type LeaseLostError } from "../errors/errors.js";
 import type { HeldLease } from "../locker/hold/held-lease.js";
 import type { LockerCore } from "../locker/core.js";
 import type { CallbackLease } from "../locker/hold/callback-scope.js";
@@ -87,6 +87,10 @@ class SeveralLeases implements JoinedLease {
   abortOnLoss(controller: AbortController): () => void {
     const cancels = this.leases.map((lease) => lease.abortOnLoss(controller));
     return () => cancels.forEach((cancel) => cancel());
+  }
+
+  keepPastClose(): LeaseLostError | undefined {
+    return this.leases.map((lease) => lease.keepPastClose()).find((reason) => reason !== undefined);
   }
 
   get remainingMs(): number {

@@ -24,6 +24,13 @@ export const processRefs: Refs = {
   unref(): void {
     if (--count === 0) timer?.unref?.();
   },
+  areAlone(): boolean {
+    // Node lists a terminal or a pipe that the process writes to, although it doesn't delay the exit.
+    const outputs = [process.stdout, process.stderr].filter((stream) => "ref" in stream).length;
+    const resources = process.getActiveResourcesInfo?.() ?? [];
+    const others = resources.filter((kind) => kind !== "TTYWrap" && kind !== "PipeWrap");
+    return others.join() === "Timeout" && resources.length - others.length <= outputs;
+  },
 };
 
 function startTimer(): void {

@@ -14,7 +14,9 @@ export class HoldWarnings {
   readonly #reporter: Reporter;
   readonly #isManual: boolean;
   readonly #keepAlive: boolean;
-  #mayBeForgotten: boolean;
+  readonly #mayBeForgotten: boolean;
+  #hasWarnedOfAge = false;
+  #hasWarnedOfExit = false;
   #hasWarnedOfLoss = false;
 
   constructor(reporter: Reporter, { callKind, keepAlive, mayBeForgotten }: ResolvedAcquire) {
@@ -25,11 +27,22 @@ export class HoldWarnings {
   }
 
   onExtended(key: string, heldMs: number): void {
-    if (!this.#mayBeForgotten || heldMs < LONG_HOLD_MINUTES * 60_000) return;
-    this.#mayBeForgotten = false;
+    if (!this.#mayBeForgotten || !this.#keepAlive) return;
+    if (this.#hasWarnedOfAge || heldMs < LONG_HOLD_MINUTES * 60_000) return;
+    this.#hasWarnedOfAge = true;
     const message =
       `lock ${formatValue(key)} has been held for ${LONG_HOLD_MINUTES} minutes, and is renewed until you release it. ` +
       "Pass keepAlive: true if that is intended, or keepAlive: false to let it expire";
+    this.#reporter.warnOnce({ code: "LONG_HOLD", message, key });
+  }
+
+  onKeepingProcessAlive(key: string): void {
+    if (!this.#mayBeForgotten || this.#hasWarnedOfExit) return;
+    this.#hasWarnedOfExit = true;
+    const remedy = this.#keepAlive
+      ? "Release it, or pass keepAlive: true if that is intended"
+      : "Release it, or call lease.detach() to leave the lock in place";
+    const message = `this process has nothing left to do, but can't exit because it still holds lock ${formatValue(key)}. ${remedy}`;
     this.#reporter.warnOnce({ code: "LONG_HOLD", message, key });
   }
 

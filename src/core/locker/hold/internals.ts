@@ -6,6 +6,7 @@ import { InvalidOptionError } from "../../errors/errors.js";
 import type { ResolvedAcquire } from "../../options/calls.js";
 import type { LockerCore } from "../core.js";
 import type { Wait } from "../time/wait.js";
+import type { Acquired } from "../vote/outcome.js";
 import type { HeldLease } from "./held-lease.js";
 
 /** Resolves to one lease for each key. `wait` is given if the call began to wait before it got here. */
@@ -17,7 +18,12 @@ export type Acquire = (
 
 export interface LockerInternals {
   readonly core: LockerCore;
+  /** A whole call, which acquires all keys or none. */
   readonly acquire: Acquire;
+  /** Wins one of the locks of a call. */
+  readonly win: (key: string, options: ResolvedAcquire, wait: Wait) => Promise<Acquired>;
+  /** Turns that into a lease, which has no events, logs or metrics unless its call ends up with it. */
+  readonly hold: (acquired: Acquired, options: ResolvedAcquire) => HeldLease;
 }
 
 export const INTERNALS: unique symbol = Symbol.for("quorum-lock.internals");

@@ -50,6 +50,7 @@ type Settings = Pick<ResolvedOptions, "clockBounds" | "failoverMs">;
 export class Renewer<Lease extends Extendable = Extendable> {
   readonly #system: System;
   readonly #settings: Settings;
+  readonly #onTick: (() => void) | undefined;
   readonly #renewals = new Set<Renewal<Lease>>();
   /** By due time. Leases that share a timer also share their requests. */
   readonly #soon = new Map<number, { readonly timer: Timer; readonly renewals: Set<Renewal<Lease>> }>();
@@ -58,7 +59,9 @@ export class Renewer<Lease extends Extendable = Extendable> {
   #blockedMs = 0;
   #countedUntil = -Infinity;
 
-  constructor(system: System, settings: Settings) {
+  /** `onTick` is called four times a second while there are leases. */
+  constructor(system: System, settings: Settings, onTick?: () => void) {
+    this.#onTick = onTick;
     this.#system = system;
     this.#settings = settings;
   }
@@ -134,7 +137,9 @@ export class Renewer<Lease extends Extendable = Extendable> {
       else this.#setTimer(renewal, now);
     }
     this.#next = undefined;
-    if (this.size > 0) this.#tickLater();
+    if (this.size === 0) return;
+    this.#tickLater();
+    this.#onTick?.();
   }
 
   /** A lease is due for its next extension, or when it would be lost if that is earlier. */

@@ -53,15 +53,13 @@ export class Drain {
     }
   }
 
-  runCallback<T, Held>(callback: (lease: Held) => T | Promise<T>, lease: Held): T | Promise<T> {
-    if (this.#earlier === undefined || this.#closing.interrupted()) return callback(lease);
+  runCallback<T>(callback: () => Promise<T>): Promise<T> {
+    if (this.#earlier === undefined || this.#closing.interrupted()) return callback();
 
     // A timer that the callback has started inherits this state, and must not keep taking locks after the
     // callback has ended.
     const state = { isRunning: true };
     this.#lateCallback ??= new AsyncLocalStorage();
-    return this.#lateCallback
-      .run(state, async () => callback(lease))
-      .finally(() => (state.isRunning = false));
+    return this.#lateCallback.run(state, callback).finally(() => (state.isRunning = false));
   }
 }

@@ -2,7 +2,9 @@ import { describe, expect, test, vi } from "vitest";
 import { memory } from "../../../../src/backends/memory.js";
 import type { Backend, CloseOptions, Locker } from "../../../../src/index.js";
 import { BackendError, createLocker } from "../../../../src/index.js";
+import { watchLife } from "../../../tools/watch-life.js";
 import { createStage, startedClient, startedStage } from "../locker/stage.js";
+import { faulty } from "../../../../src/testing/index.js";
 import { tryWithDetails } from "../../../tools/try-with-details.js";
 
 describe("close()", () => {
@@ -76,6 +78,34 @@ describe("close()", () => {
     expect((await stage.owners("key")).filter((owner) => owner !== undefined)).toHaveLength(3);
     expect((await stage.error(lease.extend())).code).toBe("LEASE_LOST");
     expect(await stage.wait(lease.release())).toBe("unknown");
+  });
+
+  test("doesn't keep the process alive for a callback that is still running, even if a backend hangs", async () => {
+    const stage = createStage();
+    const system = stage.time.process();
+    const isKeptAlive = watchLife(system);
+    const links = stage.memoryBackends.map((backend) => faulty(backend, stage.time));
+    const locker = createLocker({ backends: links, system, ttlMs: 1_000 });
+    void locker.withLock("key", () => new Promise(() => undefined));
+    await stage.time.advance(2_000);
+    links[0]?.hang();
+    expect(isKeptAlive()).toBe(true);
+
+    await stage.wait(locker.close());
+    await stage.time.advance(10_000);
+    expect([isKeptAlive(), (await stage.owners("key")).filter(Boolean).length]).toEqual([false, 2]);
+  });
+
+  test("starts no further callback under a lease that it keeps for a running one", async () => {
+    const { stage, locker } = await startedStage();
+    const reentrant = { reentrant: true };
+    let inner: unknown;
+    const outer = locker.withLock("key", reentrant, async () => {
+      await locker.close();
+      inner = await locker.withLock("key", reentrant, () => "ran").catch((error: unknown) => error);
+    });
+    expect(await stage.error(outer)).toMatchObject({ code: "LEASE_LOST", reason: "closed", returned: true });
+    expect(inner).toMatchObject({ code: "CLOSED" });
   });
 
   test("leaves no timer, whatever was going on", async () => {

@@ -1,5 +1,6 @@
 /** The rules that protect ordinary application code, each against every kind of lock that it applies to. */
 import { inspect } from "node:util";
+import { runInNewContext } from "node:vm";
 import { describe, expect, test } from "vitest";
 import { TimeoutError, type AcquireOptions, type Lease, type Locker } from "../../../../src/index.js";
 import { startedClient, startedStage } from "../locker/stage.js";
@@ -12,6 +13,7 @@ type Call = () => Promise<unknown>;
 type Kind = (locker: Locker, limit: Limit, job: Job) => Call;
 
 const MINUTE_MS = 60_000;
+const THEN = "then";
 const REENTRANT = { reentrant: true };
 
 const LOCKS: Record<string, Kind> = {
@@ -159,8 +161,29 @@ describe.each(Object.entries({ ...LOCKS, ...LEADER }))("a function under %s", (_
     expect(signal?.reason).toMatchObject({ code: "LEASE_LOST" });
   });
 
+  test.each<[string, (slow: Promise<unknown>) => unknown]>([
+    ["an array", (slow) => [undefined, slow]],
+    ["nested arrays", (slow) => [[1], [[slow]]]],
+    ["a set", (slow) => new Set([slow])],
+    ["a map", (slow) => new Map([["a", slow]])],
+    ["an array inside a promise", (slow) => [Promise.resolve([slow])]],
+    ["an array that contains itself", (slow) => ((all: unknown[]) => (all.push(all), all))([slow])],
+    ["an array from another realm", (slow) => runInNewContext("[(async () => await slow)()]", { slow })],
+    ["an array with a promise that rejects", (slow) => [Promise.reject(new Error("declined")), slow]],
+  ])("keeps its lock until the promises in %s have settled", async (_what, wrap) => {
+    const { locker, wait, time, lockedKeys } = await setUp();
+    const running = kind(locker, {}, () => wrap(time.sleep(MINUTE_MS)))();
+    running.catch(() => undefined);
+    await time.advance(MINUTE_MS - 1_000);
+    expect(await lockedKeys()).not.toEqual([]);
+    await wait(running.catch(() => undefined));
+    expect(await lockedKeys()).toEqual([]);
+  });
+
+  const ran = (): never => expect.fail("its then was called");
   test.each([
-    ["an array of promises", () => [undefined, Promise.resolve()]],
+    ["an array with a query", () => [Promise.resolve(), { [THEN]: ran }]],
+    ["an array with a lazy promise", () => [Object.assign(Promise.resolve(), { [THEN]: ran })]],
     [
       "a generator",
       function* () {
@@ -174,10 +197,30 @@ describe.each(Object.entries({ ...LOCKS, ...LEADER }))("a function under %s", (_
       },
     ],
     ["an Observable", () => ({ subscribe: () => undefined, pipe: () => undefined })],
-  ])("that returns %s causes a warning", async (_what, job) => {
-    const { locker, wait, events } = await setUp();
-    await wait(kind(locker, {}, job)());
-    expect(events("warning")).toMatchObject([{ code: "UNAWAITED_WORK", key: "k" }]);
+  ])("that returns %s fails", async (_what, job) => {
+    const { locker, error, lockedKeys } = await setUp();
+    expect(await error(kind(locker, {}, job)())).toMatchObject({
+      code: "INVALID_OPTION",
+      option: "callback",
+    });
+    expect(await lockedKeys()).toEqual([]);
+  });
+
+  test("is told to stop by close, keeps its lock until it has, and then releases it", async () => {
+    const { locker, wait, error, lasting, atRest, time, lockedKeys } = await setUp();
+    let held: Held | undefined;
+    const running = kind(locker, {}, (lease) => ((held = lease), time.sleep(5 * MINUTE_MS)))();
+    running.catch(() => undefined);
+    await time.advance(1_000);
+
+    expect(await lasting(locker.close())).toBe(0);
+    expect(held?.signal.reason).toMatchObject({ code: "LEASE_LOST", reason: "closed" });
+    expect((await wait(locker.close())).unreleased).not.toEqual([]);
+    await time.advance(4 * MINUTE_MS);
+    expect([held?.remainingMs !== 0, (await lockedKeys()).length > 0]).toEqual([true, true]);
+
+    expect((await error(running)).code).toBe(kind === LEADER["runAsLeader"] ? "CLOSED" : "LEASE_LOST");
+    expect([await lockedKeys(), await atRest()]).toEqual([[], true]);
   });
 
   test("can take every kind of lock during a drain", async () => {
@@ -211,6 +254,19 @@ describe.each(Object.entries(LOCKS))("a finite job under %s", (_, kind) => {
     await wait(call());
     await time.advance(MINUTE_MS);
     expect([signal?.aborted, warnings()]).toEqual([false, []]);
+  });
+
+  test("that returns a promise which rejects causes a warning, since its caller may never look", async () => {
+    const { locker, wait, events } = await setUp();
+    const error = new Error("card declined");
+    await wait(kind(locker, {}, () => [Promise.reject(error)])());
+    expect(events("warning")[0]).toMatchObject({ code: "CALLBACK_FAILED", key: "k", error });
+  });
+
+  test("may pass a promise out of the lock inside an object", async () => {
+    const { locker, wait, lockedKeys } = await setUp();
+    await wait(kind(locker, {}, () => ({ done: new Promise(() => undefined) }))());
+    expect(await lockedKeys()).toEqual([]);
   });
 
   test("that stops at its timeout rejects with TIMEOUT", async () => {

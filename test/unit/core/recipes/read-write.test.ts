@@ -112,8 +112,9 @@ describe("a read/write lock", () => {
       stage.time.sleep(30).then(() => b.lock.withRead(job("read 2", 50))),
     ];
     await stage.wait(Promise.all(jobs));
+    // The second writer only joins the readers' queue once it has the plain lock.
     expect(lines).toEqual(
-      ["read 1", "write 1", "write 2", "read 2"].flatMap((name) => [`${name} begins`, `${name} ends`]),
+      ["read 1", "write 1", "read 2", "write 2"].flatMap((name) => [`${name} begins`, `${name} ends`]),
     );
   });
 
@@ -221,11 +222,11 @@ describe("a read/write lock", () => {
     const [a, b, c] = (await clientsOf(stage, 3)) as [Participant, Participant, Participant];
     const holding = a.lock.withRead(() => stage.time.sleep(30_000));
     await stage.time.advance(100);
-    const first = b.lock.withWrite({ waitMs: 5_000 }, fail);
-    await stage.time.advance(100);
+    const gate = await stage.wait(b.locker.acquire("catalogue#slot-gate"));
     const behind = c.lock.withWrite({ waitMs: 1_000 }, fail);
     expect(await stage.error(behind)).toMatchObject({ code: "LOCK_HELD", holder: undefined });
-    const { holder } = (await stage.error(first)) as LockHeldError;
+    await stage.wait(gate.release());
+    const { holder } = (await stage.error(b.lock.withWrite({ waitMs: 5_000 }, fail))) as LockHeldError;
     expect(holder?.label).toContain(`${process.pid}`);
     await stage.wait(holding);
   });

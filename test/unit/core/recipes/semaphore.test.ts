@@ -259,7 +259,7 @@ describe("a semaphore", () => {
     const stage = createStage();
     const [first, second, third] = [stage.client(), stage.client(), stage.client()];
     await stage.wait(first.locker.semaphore("jobs", { permits: 1 }).acquire());
-    await stage.wait(second.locker.acquire("jobs"));
+    expect(await stage.wait(second.locker.withLock("jobs", () => "ran"))).toBe("ran");
     expect(await stage.wait(third.locker.readWriteLock("jobs").withWrite(() => "written"))).toBe("written");
   });
 

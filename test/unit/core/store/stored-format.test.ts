@@ -13,7 +13,8 @@ import { resolveOptions } from "../../../../src/core/options/locker.js";
 import { memory } from "../../../../src/backends/memory.js";
 import { formatDetached } from "../../../../src/core/locker/hold/detached-lock.js";
 import { formatMetadata, parseMetadata } from "../../../../src/core/protocol/metadata.js";
-import { longTtlMark, ownerSuffix } from "../../../../src/core/protocol/owner.js";
+import { longTtlMark, ownerSuffix, runSuffix } from "../../../../src/core/protocol/owner.js";
+import { isVouchedFor } from "../../../../src/core/protocol/stamp.js";
 import { addressOf, serverAt } from "../../../../src/core/store/address.js";
 import type { Locker } from "../../../../src/index.js";
 import { ANY_DEPLOYMENT, createStage } from "../locker/stage.js";
@@ -24,7 +25,7 @@ const noWork = (): void => undefined;
 test.each<[string, (locker: Locker) => Promise<unknown>, readonly string[]]>([
   ["a multi-key lock", (locker) => locker.withLock(["k", "l"], noWork), ["k", "l"]],
   ["a leader", (locker) => locker.runAsLeader("k", {}, noWork), ["k"]],
-  ["a writer", (locker) => locker.readWriteLock("k").withWrite(noWork), ["k#slot-gate", ...SLOTS]],
+  ["a writer", (locker) => locker.readWriteLock("k").withWrite(noWork), ["k", "k#slot-gate", ...SLOTS]],
   [
     "a semaphore",
     (locker) => Promise.all([1, 2].map(() => locker.semaphore("k", { permits: 2 }).acquire())),
@@ -48,6 +49,7 @@ test("derives the same names and texts as ever", () => {
   expect(itemKeyOf("ql", "k".repeat(246))).toBe("ql:h:IiWPo6SOGbA33OASH7bPSqaikEDQtbD-qwpl_ZoE65Y");
   expect(itemKeyOf("ql", "a b")).toBe("ql:h:yGh6CKpdbtIEQyj6aml6uOltw0KR6MIDSujDjm_MbWU");
   expect(longTtlMark(60_000, 30_000) + ownerSuffix("web 1")).toBe("~60000:web%201");
+  expect(runSuffix("c0ffee", ownerSuffix("web"))).toBe("@c0ffee:web");
   expect(formatDetached({ key: "k", owner: "5ec2e7" })).toBe("ql1.NWVjMmU3IGs.b2f38f6a");
   expect(redisMarkKey("cart:{7}")).toBe("{7}:quorum-lock-mark:cart:{7}");
   expect(fencingHeaders({ key: "a b", token: 7 })).toEqual({ "Fencing-Key": "a%20b", "Fencing-Token": "7" });
@@ -89,6 +91,14 @@ test.each([
   const stamp = state && { ...list, ...state };
   const metadata = { incarnation: "v.run.0.c0ffee", quarantinedUntil: 9_000, quarantineMs: 33_000, stamp };
   expect([parseMetadata(text), formatMetadata(metadata)]).toEqual([metadata, text]);
+});
+
+test("reads and writes the time since which a server has kept its locks", () => {
+  const text =
+    "ql1 v.run.0.0123456789abcdef0123 0 33000 1a2b/0/1/30000 a:1/ql f1;unvouched intact=456789abcdef0123/7000";
+  const metadata = parseMetadata(text) ?? expect.fail("no record");
+  expect([metadata.intactSinceMs, metadata.stamp && isVouchedFor(metadata.stamp)]).toEqual([7_000, false]);
+  expect(formatMetadata(metadata)).toBe(text);
 });
 
 test("reads and writes every field of a lock record, and refuses any other", () => {

@@ -58,7 +58,6 @@ test.each(["withLock", "reader"])(
     const [holder, { locker, links }] = hosts;
     const call = CALLS[name] as Call;
     const hold = (): Promise<void> => stage.time.sleep(20_000);
-    void holder.locker.withLock("k", hold);
     void holder.locker.readWriteLock("k").withWrite(hold);
     await stage.time.advance(100);
     for (const link of links) link.setDelay({ toMs: [10, 10], backMs: [10, 10] });

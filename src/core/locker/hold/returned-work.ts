@@ -1,0 +1,117 @@
+/**
+ * Deals with a callback that returns its work instead of finishing it, as `() => invoices.map(charge)` does.
+ * If its lock were released then, another host would charge the same invoices.
+ */
+import { types } from "node:util";
+import { describeError, formatValue, InvalidOptionError } from "../../errors/errors.js";
+
+/** Work that only starts when somebody asks for its result, which would be after the release. */
+interface LazyWork {
+  readonly what: string;
+  readonly remedy: string;
+}
+
+const THENABLE: LazyWork = {
+  what: "a collection of queries or other thenables",
+  remedy: "Wrap it in Promise.all()",
+};
+const OBSERVABLE: LazyWork = { what: "an Observable", remedy: "Wrap it in lastValueFrom()" };
+const GENERATOR: LazyWork = { what: "a generator", remedy: "Iterate over it inside the callback" };
+const GENERATOR_TAGS: readonly unknown[] = ["Generator", "AsyncGenerator", "Iterator Helper"];
+
+/**
+ * The work in a callback's result: the result itself, and the items of arrays, sets and maps at any depth. The
+ * fields of other objects are left alone, so `{ done: promise }` passes a promise out of the lock.
+ */
+export class ReturnedWork {
+  /** The reasons of the promises that have rejected. */
+  readonly failures: unknown[] = [];
+  readonly #promises: Promise<unknown>[] = [];
+  #seen: Set<object> | undefined;
+  #lazy: LazyWork | undefined;
+
+  /** Undefined if the result is only data. */
+  static in(result: unknown): ReturnedWork | undefined {
+    if (typeof result !== "object" || result === null) return undefined;
+    const work = new ReturnedWork();
+    work.#search(result);
+    return work.#promises.length > 0 || work.#lazy !== undefined ? work : undefined;
+  }
+
+  /**
+   * Resolves when all promises have settled, including any that they resolve to. Then rejects with
+   * `INVALID_OPTION` if some work has yet to start.
+   */
+  async finish(key: string): Promise<void> {
+    while (this.#promises.length > 0) {
+      for (const outcome of await Promise.allSettled(this.#promises.splice(0))) {
+        if (outcome.status === "fulfilled") this.#search(outcome.value);
+        else this.failures.push(outcome.reason);
+      }
+    }
+    if (this.#lazy === undefined) return;
+
+    const { what, remedy } = this.#lazy;
+    const message = `the callback of ${formatValue(key)} returned ${what}, whose work would run without the lock or not at all. ${remedy}`;
+    throw new InvalidOptionError("callback", "a function that awaits its work", what, message);
+  }
+
+  /** Waiting for a promise counts as handling its rejection, so Node won't report one that the caller ignores. */
+  failureText(key: string): string {
+    const { failures } = this;
+    const count = failures.length === 1 ? "a promise that" : `${failures.length} promises that`;
+    return (
+      `the callback of ${formatValue(key)} returned ${count} rejected: ${describeError(failures[0])}. ` +
+      "Await its promises inside the callback to make the call reject"
+    );
+  }
+
+  #search(root: unknown): void {
+    const values = [root];
+    while (values.length > 0) {
+      const value = values.pop();
+      if (typeof value !== "object" || value === null) continue;
+
+      if (isCollection(value)) {
+        if (this.#isNew(value)) for (const item of value.values()) values.push(item);
+      } else if (isNativePromise(value)) {
+        if (this.#isNew(value)) this.#promises.push(value);
+      } else {
+        this.#lazy ??= lazyWorkOf(value);
+      }
+    }
+  }
+
+  /** A collection may contain itself. */
+  #isNew(value: object): boolean {
+    const seen = (this.#seen ??= new Set());
+    return seen.size < seen.add(value).size;
+  }
+}
+
+function isCollection(value: object): value is unknown[] | Set<unknown> | Map<unknown, unknown> {
+  return Array.isArray(value) || types.isSet(value) || types.isMap(value);
+}
+
+/**
+ * Only such a promise is known to be running, and safe to wait for. Drizzle runs its query on each call of
+ * `then`, and so may a subclass with its own `then`. A promise from another realm, as under Jest, has that
+ * realm's built-in method.
+ */
+function isNativePromise(value: object): value is Promise<unknown> {
+  if (!types.isPromise(value)) return false;
+  const then: unknown = Reflect.get(value, "then");
+  return then === Reflect.get(Promise.prototype, "then") || String(then).includes("[native code]");
+}
+
+function lazyWorkOf(value: object): LazyWork | undefined {
+  const hasMethod = (name: string): boolean => typeof Reflect.get(value, name) === "function";
+  try {
+    if (hasMethod("then")) return THENABLE;
+    if (hasMethod("subscribe") && hasMethod("pipe")) return OBSERVABLE;
+    return GENERATOR_TAGS.includes(Reflect.get(value, Symbol.toStringTag)) ? GENERATOR : undefined;
+  } catch {
+    // A strict proxy throws on unknown properties. That must not fail a callback that has succeeded.
+    return undefined;
+  }
+}

@@ -1,0 +1,128 @@
+/** A writer also holds the plain lock of its name. */
+import { describe, expect, test } from "vitest";
+import type { Locker } from "../../../../src/index.js";
+import { SLOTS } from "../../../../src/core/recipes/read-write.js";
+import { startedClient, startedStage } from "../locker/stage.js";
+
+const DAY_MICROS = 86_400_000_000;
+const REENTRANT = { reentrant: true };
+const noWork = (): void => undefined;
+
+type Job = (lease: { readonly token: number }) => unknown;
+type Call = (locker: Locker, job: Job) => Promise<unknown>;
+
+const write: Call = (locker, job) => locker.readWriteLock("k").withWrite(job);
+const PLAIN: Record<string, Call> = {
+  withLock: (locker, job) => locker.withLock("k", job),
+  "withLock of several keys": (locker, job) => locker.withLock(["j", "k"], () => job({ token: 0 })),
+  "a reentrant withLock": (locker, job) => locker.withLock("k", REENTRANT, job),
+  "a hold": (locker, job) => locker.withLock("k", { minHoldMs: 10, waitMs: 2_000 }, job),
+};
+
+describe.each(Object.entries(PLAIN))("a writer and %s", (_, plain) => {
+  test.each([
+    ["the writer", [write, plain]],
+    ["the plain lock", [plain, write]],
+  ])("of one locker take turns if %s comes first", async (_who, calls) => {
+    const { stage, locker } = await startedStage();
+    const steps: string[] = [];
+    const running = calls.map(async (call, i) => {
+      await stage.time.sleep(100 * i);
+      await call(locker, async () => {
+        steps.push(`${i} begins`);
+        await stage.time.sleep(500);
+        steps.push(`${i} ends`);
+      });
+    });
+    await stage.wait(Promise.all(running));
+    expect(steps).toEqual(["0 begins", "0 ends", "1 begins", "1 ends"]);
+  });
+
+  test.each(["at once", "after an await"])(
+    "fail at once if the writer is nested inside, %s",
+    async (when) => {
+      const { stage, locker } = await startedStage();
+      // The first time, the locker has had no reason to follow its plain locks.
+      for (const round of ["first", "second"]) {
+        const nested = plain(locker, async () => {
+          if (when !== "at once") await stage.time.sleep(5);
+          await write(locker, noWork);
+        });
+        expect(await stage.lasting(nested), round).toBeLessThan(100);
+        expect((await stage.error(nested)).message, round).toMatch(/would deadlock.*reentrant: true/);
+      }
+    },
+  );
+});
+
+test.each<[string, (locker: Locker) => Promise<unknown>]>([
+  ["withLock", (locker) => locker.withLock(["j", "k"], noWork)],
+  ["tryWithLock", (locker) => locker.tryWithLock("k", noWork)],
+  ["acquire", (locker) => locker.acquire("k")],
+  ["tryAcquire", (locker) => locker.tryAcquire("k")],
+])("%s inside a writer fails at once", async (_, inner) => {
+  const { stage, locker } = await startedStage();
+  const nested = write(locker, () => inner(locker));
+  expect(await stage.lasting(nested)).toBeLessThan(100);
+  expect((await stage.error(nested)).message).toMatch(/would deadlock.*reentrant: true/);
+});
+
+test("a writer inside the leader of its name fails at once", async () => {
+  const { stage, locker } = await startedStage();
+  const lock = locker.readWriteLock("k");
+  let error: unknown;
+  const leading = locker.runAsLeader("k", () =>
+    lock.withWrite(noWork).catch((each: unknown) => (error = each)),
+  );
+  expect(await stage.lasting(leading)).toBeLessThan(100);
+  expect(error).toMatchObject({ code: "LOCK_HELD" });
+});
+
+test("a reentrant call borrows the lease, whichever is outside, and readers stay out", async () => {
+  const { stage, locker } = await startedStage();
+  const other = (await startedClient(stage)).locker.readWriteLock("k");
+  const lock = locker.readWriteLock("k");
+  const inner =
+    (outer: { readonly token: number }): Job =>
+    async ({ token }) => [
+      token - outer.token,
+      await other.withRead({ waitMs: 0 }, () => "read").catch(({ code }: { code: string }) => code),
+    ];
+
+  const lockInside = lock.withWrite((outer) => locker.withLock("k", REENTRANT, inner(outer)));
+  expect(await stage.wait(lockInside)).toEqual([0, "LOCK_HELD"]);
+  const writeInside = locker.withLock("k", REENTRANT, async (outer) => [
+    await lock.withWrite(REENTRANT, inner(outer)),
+    outer.remainingMs > 0,
+  ]);
+  expect(await stage.wait(writeInside)).toEqual([[0, "LOCK_HELD"], true]);
+  expect(await stage.wait(other.withWrite({ waitMs: 0 }, () => "written"))).toBe("written");
+});
+
+test("isLocked sees a writer, and not a reader", async () => {
+  const { stage, locker } = await startedStage();
+  const lock = locker.readWriteLock("k");
+  const isLocked = (): Promise<boolean> => locker.isLocked("k");
+  expect([await stage.wait(lock.withWrite(isLocked)), await stage.wait(lock.withRead(isLocked))]).toEqual([
+    true,
+    false,
+  ]);
+});
+
+test("a writer that waits for a plain holder lets readers in", async () => {
+  const { stage, locker } = await startedStage();
+  await stage.wait(locker.acquire("k"));
+  (await startedClient(stage)).locker.readWriteLock("k").withWrite(noWork).catch(noWork);
+  await stage.time.advance(100);
+  expect(await stage.wait(locker.readWriteLock("k").withRead({ waitMs: 0 }, () => "read"))).toBe("read");
+});
+
+// Tokens follow the clock, so only a raised counter shows whether one key's token reaches the other.
+test.each(["k", `k#slot-${SLOTS}`])("tokens increase across both kinds if %s is far ahead", async (key) => {
+  const { stage, locker } = await startedStage();
+  const tokens = [(await stage.wait(locker.withLock("k", ({ token }) => token))) + DAY_MICROS];
+  await stage.wait(locker.admin.raiseToken(key, tokens[0] as number));
+  for (const call of [write, PLAIN["withLock"], write, write] as Call[])
+    await stage.wait(call(locker, ({ token }) => tokens.push(token)));
+  expect(tokens).toEqual([...new Set(tokens)].sort((a, b) => a - b));
+});
