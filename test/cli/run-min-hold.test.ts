@@ -1,12 +1,23 @@
 // `quorum-lock run --min-hold`, as cron starts it on several hosts.
 import { expect } from "vitest";
+import { initServers } from "../tools/init-servers.js";
 import { describeWithServer } from "../tools/servers/needs.js";
 import { waitUntil } from "../tools/servers/wait-until.js";
-import { useDeployment } from "./deployment.js";
+import { OTHER, useDeployment } from "./deployment.js";
 import { runArgs, test, type RunningCli } from "./running-cli.js";
 
 const endOf = async (run: RunningCli): Promise<string> =>
   `${await run.exited} ${run.stdout()}${run.stderr()}`.trim();
+
+const FAILED_BEFORE =
+  /^65 quorum-lock: the last run of .* failed or was stopped.* the command was not started/;
+
+function started(run: RunningCli): Promise<unknown> {
+  return waitUntil(
+    { what: "the command", timeoutMs: 60_000, detail: run.stderr },
+    async () => run.stdout() !== "",
+  );
+}
 
 await describeWithServer("redis-7", "quorum-lock run --min-hold", (server) => {
   const { servers } = useDeployment(server);
@@ -22,28 +33,82 @@ await describeWithServer("redis-7", "quorum-lock run --min-hold", (server) => {
     expect(await endOf(run())).toBe("0");
   });
 
-  test("waits out a quarantine, and then runs on one of three hosts", async ({ cli, redises }) => {
-    const started = await redises(3, { server });
-    // Otherwise slow hosts could find servers that have been up for long enough to need no quarantine.
-    for (const each of started) await each.cli("FLUSHALL");
-    const options = "--key report --min-hold 10m --max-validity 5s";
-    const runs = [0, 1, 2].map(() => cli(runArgs(started, options, ["echo", "ran"])));
-    expect((await Promise.all(runs.map(endOf))).sort()).toEqual(["0", "0", "0 ran"]);
+  test("fails on servers that may have lost a hold, and says when it will work", async ({ cli, redises }) => {
+    const three = await redises(3, { server });
+    const ended = await endOf(cli(runArgs(three, "--key report --min-hold 10m", ["echo", "ran"])));
+    expect(ended).toMatch(
+      /^69 .*lock "report" .* work again in (9m\d+s|10m)\. .*shorter hold.*quorum-lock init/s,
+    );
   });
 
-  test("keeps the hold, and not only its TTL, if the host is killed", async ({ cli }) => {
+  test("skips, or reports a failed run, while only one server still has the hold", async ({
+    cli,
+    redises,
+  }) => {
+    const three = await redises(3, { server });
+    await initServers(three);
+    const run = (command: string) => endOf(cli(runArgs(three, `--key ${command} --min-hold 10m`, [command])));
+    expect([await run("true"), await run("false")]).toEqual(["0", "1"]);
+
+    for (const each of three.slice(1)) await each.restart("lost");
+    expect([await run("true"), await run("false")]).toEqual(["0", expect.stringMatching(FAILED_BEFORE)]);
+  });
+
+  test.for([
+    ["fails", "", "exit 7"],
+    ["times out", "--timeout 100ms", "exec sleep 60"],
+    ["is asked to stop, and exits with 0", "", "trap 'exit 0' TERM; echo stop me; sleep 60 & wait"],
+  ] as const)("doesn't let a retry succeed after a run that %s", async ([how, more, script], { cli }) => {
+    const options =
+      `--key ${how.replaceAll(/\W/g, "-")} --key also-${script.length} --min-hold 10m ${more}`.trim();
+    const first = cli(runArgs(servers, options, ["sh", "-c", script]));
+    if (script.includes("stop me")) await started(first).then(() => first.signal("SIGTERM"));
+    await first.exited;
+
+    const retries = [1, 2].map(() => endOf(cli(runArgs(servers, options, ["echo", "ran"]))));
+    expect(await Promise.all(retries)).toEqual(retries.map(() => expect.stringMatching(FAILED_BEFORE)));
+  });
+
+  test("skips in silence beside a live run, and under a hold that records no run", async ({ cli }) => {
+    await started(
+      cli(runArgs(servers, "--key live --min-hold 10m", ["sh", "-c", "echo ran; exec sleep 60"])),
+    );
+    for (const each of servers)
+      await each.cli("SET", "ql:{:older}:l", `${OTHER}~600000:web|${Date.now()}000`, "PX", 600_000);
+
+    for (const key of ["live", "older"])
+      expect(await endOf(cli(runArgs(servers, `--key ${key} --min-hold 10m`, ["echo", "ran"])))).toBe("0");
+  });
+
+  test("warns if the key has been held for much longer than the hold", async ({ cli }) => {
+    for (const each of servers)
+      await each.cli("SET", "ql:{:stuck}:l", `${OTHER}:web|${Date.now() - 3_600_000}000`, "PX", 30_000);
+    expect(await endOf(cli(runArgs(servers, "--key stuck --min-hold 5m", ["echo", "ran"])))).toMatch(
+      /^0 quorum-lock: skipped, because lock "stuck" has been held for 1h/,
+    );
+  });
+
+  test("keeps the hold, if the host is killed, and reports the run as failed once its lease is over", async ({
+    cli,
+  }) => {
     const options = "--key killed --ttl 3s --min-hold 10m";
     const first = cli(runArgs(servers, options, ["sh", "-c", "echo ran; exec sleep 60"]));
-    await waitUntil(
-      { what: "the command", timeoutMs: 60_000, detail: first.stderr },
-      async () => first.stdout() !== "",
-    );
+    await started(first);
     first.signal("SIGKILL");
     await first.exited;
     expect(first.stderr()).toContain("its 10m minimum hold has passed");
 
     expect(await leftMs("killed")).toBeGreaterThan(480_000);
-    expect(await endOf(cli(runArgs(servers, options, ["echo", "ran"])))).toBe("0");
+    const hasRecord = async (each: (typeof servers)[number]): Promise<boolean> => {
+      const [, runId] =
+        /@(\w+):/.exec(String(await each.cli("GET", "ql:{:killed}:l"))) ?? expect.fail("no run");
+      return (await each.cli("EXISTS", `ql:{:quorum-lock#run-${runId}}:l`)) === 1;
+    };
+    await waitUntil(
+      { what: "the end of the lease", timeoutMs: 60_000 },
+      async () => !(await Promise.all(servers.map(hasRecord))).includes(true),
+    );
+    expect(await endOf(cli(runArgs(servers, options, ["echo", "ran"])))).toMatch(FAILED_BEFORE);
   });
 
   test("passes on a failure, and frees the key for the next period although its TTL is longer", async ({

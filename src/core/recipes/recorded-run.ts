@@ -1,0 +1,175 @@
+/**
+ * A minimum hold whose run leaves a record, for `quorum-lock run --min-hold`. Suppose a job fails, and
+ * Kubernetes starts it again during its hold. If that retry skipped like any late host, the job would count as
+ * complete.
+ *
+ * The record is one more lock, whose key has the run's id. It is held **while the run is alive, and after it
+ * has succeeded**. A failed run releases it, and that of a killed run expires like any lease. It is taken
+ * before the hold, and the hold's owner names the run. So a hold that names a run without a record has failed,
+ * and one that names none, as the library's holds do, says nothing.
+ */
+import { NoQuorumError } from "../errors/errors.js";
+import type { LockerCore } from "../locker/core.js";
+import { confirmEverywhere } from "../locker/hold/detached-lock.js";
+import type { HeldLease } from "../locker/hold/held-lease.js";
+import type { LockerInternals } from "../locker/hold/internals.js";
+import { gather } from "../locker/query/query.js";
+import { acquireFailureOf } from "../locker/report/acquire-failure.js";
+import { whyNoQuorum } from "../locker/status/availability.js";
+import { Wait } from "../locker/time/wait.js";
+import type { ResolvedAcquire } from "../options/calls.js";
+import { labelOf, longTtlMark, runIdOf, runSuffix } from "../protocol/owner.js";
+import { isEnough } from "../protocol/quorum.js";
+import { after, elapsedMs, type Instant } from "../protocol/time.js";
+import { trustedTtlMs } from "../protocol/validity.js";
+import type { KeyRecord } from "../store/backend.js";
+import { acquireWithMinHold, type MinHold } from "./min-hold.js";
+
+/** An earlier run that still has its hold, but has ended without success. */
+export interface FailedRun {
+  readonly label: string | undefined;
+  /** Until its hold ends. */
+  readonly remainingMs: number;
+}
+
+type Lock = NonNullable<KeyRecord["lock"]>;
+/** One backend's lock on a key. */
+type Sighting = Lock | "free" | "unknown";
+
+/** Only runs whose holds overlap need different ids. An owner has little room to spare. */
+const RUN_ID_LENGTH = 12;
+
+export class RecordedRun {
+  readonly #internals: LockerInternals;
+  readonly #keys: readonly string[];
+  readonly #options: ResolvedAcquire;
+  readonly #minHoldMs: number;
+  readonly #id: string;
+  #record: HeldLease | undefined;
+  #holdEndsAt: Instant | undefined;
+
+  constructor(
+    internals: LockerInternals,
+    keys: readonly string[],
+    { minHoldMs, ...options }: ResolvedAcquire & { readonly minHoldMs: number },
+  ) {
+    this.#internals = internals;
+    this.#keys = keys;
+    this.#options = options;
+    this.#minHoldMs = minHoldMs;
+    this.#id = internals.core.system.newOwner().slice(-RUN_ID_LENGTH);
+  }
+
+  /** Takes the record and the hold. Rejects like {@link acquireWithMinHold}. Call {@link end} in any case. */
+  async start(): Promise<MinHold> {
+    const { core } = this.#internals;
+    const acquire: LockerInternals["acquire"] = (_, options) => this.#acquire(options);
+    const held = await acquireWithMinHold({ core, acquire }, this.#keys, this.#options, this.#minHoldMs);
+    this.#holdEndsAt = after(core.system.now(), this.#minHoldMs);
+    return held;
+  }
+
+  /**
+   * Keeps the record of a successful run for longer than the hold's lock can last. Resolves to false if too
+   * few backends have confirmed that, so that later tries may take the run for a failure.
+   */
+  async recordSuccess(): Promise<boolean> {
+    const [record, holdEndsAt] = [this.#record, this.#holdEndsAt];
+    if (record === undefined || holdEndsAt === undefined) return false;
+
+    const restMs = Math.ceil(Math.max(0, elapsedMs(record.core.system.now(), holdEndsAt)));
+    const { kind } = await confirmEverywhere(record, () => record.extendOnce(restMs + this.#ttlMs));
+    record.abandon();
+    return kind === "extended";
+  }
+
+  /** Removes the record, unless it is that of a success. */
+  async end(): Promise<void> {
+    await this.#record?.release();
+  }
+
+  get #ttlMs(): number {
+    return trustedTtlMs(this.#options.ttlMs, this.#internals.core.clockBounds);
+  }
+
+  async #acquire(options: ResolvedAcquire): Promise<readonly HeldLease[]> {
+    const { acquire } = this.#internals;
+    try {
+      await this.#ensureRecord(options);
+    } catch (error) {
+      if (acquireFailureOf(error) === undefined) throw error;
+      // The hold probably can't be had either, but only its own attempt can show that the job has run. If the
+      // backends have recovered just now, the try starts over.
+      await Promise.all((await acquire(this.#keys, options)).map((lease) => lease.release()));
+      throw error;
+    }
+    return acquire(this.#keys, { ...options, ownerSuffix: runSuffix(this.#id, options.ownerSuffix) });
+  }
+
+  /** Until the run has succeeded, the record only has the lease's TTL. Its owner allows for the longer one. */
+  async #ensureRecord(ofHold: ResolvedAcquire): Promise<void> {
+    if (this.#record !== undefined && this.#record.remainingMs > 0) return;
+    await this.end();
+
+    const { core, win, hold } = this.#internals;
+    const longTtl = longTtlMark(this.#minHoldMs + this.#ttlMs, core.clockBounds.maxValidityMs);
+    const options = { ...ofHold, ttlMs: this.#ttlMs, ownerSuffix: longTtl + ofHold.ownerSuffix };
+    this.#record = hold(await win(recordKeyOf(this.#id), options, new Wait(core.system, 0)), options);
+  }
+}
+
+/**
+ * Explains why a key was held. Resolves to undefined unless its holder is a failed run. Rejects with `NO_QUORUM` if the backends can't tell.
+ */
+export async function findFailedRun(core: LockerCore, heldKey: string): Promise<FailedRun | undefined> {
+  const holds = await locksOn(core, heldKey);
+  const holder = mainLockOf(holds);
+  const runId = holder && runIdOf(holder.owner);
+  if (holder === undefined || runId === undefined) return undefined;
+
+  // A backend that lacks the hold may have lost the record too. And one that was away when a run failed still
+  // has its record for a while.
+  const records = await locksOn(core, recordKeyOf(runId));
+  const mayHaveRecord = records.map((record, i) => record !== "free" || !isOwnedBy(holds[i], holder));
+  const isRecorded = records.some(isLock) && isEnough(core.quorum, mayHaveRecord, (each) => each);
+  if (isRecorded) return undefined;
+
+  // That may have been another host's failed attempt, which has since given up its votes and its record.
+  const isStillHolder = isOwnedBy(mainLockOf(await locksOn(core, heldKey)), holder);
+  return isStillHolder ? { label: labelOf(holder.owner), remainingMs: holder.remainingMs } : undefined;
+}
+
+/** It doesn't name the job's key, because two jobs may share only some of their keys. */
+function recordKeyOf(runId: string): string {
+  return `quorum-lock#run-${runId}`;
+}
+
+/** Resolves as soon as a quorum shows the same owner, or all backends have answered. */
+async function locksOn(core: LockerCore, key: string): Promise<readonly Sighting[]> {
+  const seen = await gather(
+    core,
+    (session, requester) => session.inspect(key, requester),
+    (answers) => {
+      const locks = answers.map((each) => (typeof each === "object" ? (each.lock ?? "free") : "unknown"));
+      const main = mainLockOf(locks);
+      const isHeld = main !== undefined && isEnough(core.quorum, locks, (each) => isOwnedBy(each, main));
+      return isHeld || !answers.includes(undefined) ? locks : undefined;
+    },
+  );
+  if (isEnough(core.quorum, seen, (each) => each !== "unknown")) return seen;
+  throw new NoQuorumError(key, whyNoQuorum(core));
+}
+
+/** The lock that is on the most backends. In a tie, the newer ones are attempts that it is about to defeat. */
+function mainLockOf(seen: readonly Sighting[]): Lock | undefined {
+  const copiesOf = (lock: Lock): number => seen.filter((each) => isOwnedBy(each, lock)).length;
+  return seen.filter(isLock).sort((a, b) => copiesOf(b) - copiesOf(a) || Number(a.fence - b.fence))[0];
+}
+
+function isLock(seen: Sighting | undefined): seen is Lock {
+  return typeof seen === "object";
+}
+
+function isOwnedBy(seen: Sighting | undefined, { owner }: Lock): boolean {
+  return isLock(seen) && seen.owner === owner;
+}
