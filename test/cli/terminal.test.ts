@@ -32,6 +32,27 @@ await describeWithServer("redis-7", "the command line in a terminal", (server) =
     expect(await stored("asked")).toBe(0);
   });
 
+  test("release spares a holder that has taken the key while the question was open", async () => {
+    await leave("moved", [0, 1, 2], "stuck:stuck-host");
+    const terminal = cliInTerminal(["release", "moved", "--force", ...backends]);
+    await terminal.shows(/stuck-host[^]*\[y\/N\] $/);
+    await leave("moved", [0, 1, 2], "healthy:healthy-host");
+    terminal.type("y\n");
+    expect(await terminal.exited).toBe(75);
+    expect(terminal.text()).toMatch(/held by healthy-host[^]*nothing was released/);
+    expect(await stored("moved")).toBe(1);
+  });
+
+  test("release succeeds if the lock has ended while the question was open", async () => {
+    await leave("ended", [0, 1, 2]);
+    const terminal = cliInTerminal(["release", "ended", "--force", ...backends]);
+    await terminal.shows(/\[y\/N\] $/);
+    for (const each of servers) await each.cli("DEL", "ql:{:ended}:l");
+    terminal.type("y\n");
+    expect(await terminal.exited).toBe(0);
+    expect(terminal.text()).toContain("ended is free: its lock ended before it could be released");
+  });
+
   test("Ctrl-C at a question changes nothing", async () => {
     await leave("interrupted", [0, 1, 2]);
     const terminal = cliInTerminal(["release", "interrupted", "--force", ...backends]);

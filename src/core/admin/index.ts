@@ -8,17 +8,12 @@
  */
 export type { Admin } from "./admin.js";
 export type { BootstrapOptions, BootstrapReport } from "./bootstrap.js";
+export type { ForcedRelease, ForceReleaseOptions, ForceReleaseReport } from "./force-release.js";
 export type { BackendView, KeyReport } from "./inspect.js";
 export type { HolderReport, LockReport } from "./inspect-lock.js";
 export type { LongLock } from "./long-locks.js";
 export type { KeyListing, ListCoverage, ListedBackend } from "./list.js";
-export type {
-  ForcedRelease,
-  ForceReleaseReport,
-  QuarantineReport,
-  RaisedCounter,
-  RaiseTokenReport,
-} from "./repair.js";
+export type { QuarantineReport, RaisedCounter, RaiseTokenReport } from "./repair.js";
 export type { ChangeProgress, ChangeServersOptions, ServerChange, ServerList } from "./change-servers.js";
 export type { ListOptions } from "../options/calls.js";
 export type { KeyState, LockRole } from "../protocol/key-status.js";

@@ -11,13 +11,12 @@ import {
   type ServerChange,
 } from "../admin/change-servers.js";
 import { checkAllBackends, type BackendHealth, type HealthOptions } from "../admin/check-health.js";
+import { forceRelease, type ForceReleaseOptions, type ForceReleaseReport } from "../admin/force-release.js";
 import { inspectLock, type LockReport } from "../admin/inspect-lock.js";
 import { listKeys, type KeyListing } from "../admin/list.js";
 import {
-  forceReleaseEverywhere,
   raiseEverywhere,
   quarantineBackend,
-  type ForceReleaseReport,
   type RaiseTokenReport,
   type QuarantineReport,
 } from "../admin/repair.js";
@@ -49,8 +48,8 @@ export class LockerAdmin implements Admin {
     return listKeys(this.#core, this.#reads, resolveList(options));
   }
 
-  async forceRelease(key: string): Promise<ForceReleaseReport> {
-    return forceReleaseEverywhere(this.#core, checkKey(key));
+  async forceRelease(key: string, options: ForceReleaseOptions = {}): Promise<ForceReleaseReport> {
+    return forceRelease(this.#core, checkKey(key), options);
   }
 
   async raiseToken(key: string, token: number | bigint | string): Promise<RaiseTokenReport> {

@@ -271,11 +271,17 @@ export function shortenKey(
 }
 
 /**
- * Removes the lock, regardless of its owner. The counter stays, so the next holder still gets a higher token.
+ * Removes the lock for an operator, who doesn't know the owner's secret. `isTarget` recognizes the owner that
+ * the operator has seen, or the lock of its successor could be removed. Without it, any lock is. The counter
+ * stays, so the next holder still gets a higher token.
  */
-export function forceReleaseKey(record: LockRecord | undefined, context: RecordContext): Step<boolean> {
+export function forceReleaseKey(
+  record: LockRecord | undefined,
+  context: RecordContext,
+  isTarget?: (owner: string) => boolean,
+): Step<boolean> {
   const { lock, counter, queue } = withoutExpired(record, context.now);
-  if (lock === undefined) return { answer: false, next: undefined };
+  if (lock === undefined || isTarget?.(lock.owner) === false) return { answer: false, next: undefined };
   return { answer: true, next: freed({ counter, queue }, context) };
 }
 

@@ -122,6 +122,8 @@ export const ownerCases: readonly ConformanceCase[] = casesOnStage([], {
     checkSame("the reply without a lock", await stage.session.forceRelease(stage.key), false);
     const fence = await stage.grant(ALICE);
     await stage.raise({ owner: ALICE, fence, token: fence + 100n });
+    const forBob = await stage.session.forceRelease(stage.key, (owner) => owner === BOB);
+    checkSame("the reply to one that is meant for another owner", forBob, false);
     checkSame("the reply with a lock", await stage.session.forceRelease(stage.key), true);
     await stage.shows({ owner: undefined, counter: fence + 100n });
     checkSame("the reply to a second one", await stage.session.forceRelease(stage.key), false);
