@@ -5,6 +5,7 @@
  * stamp. But once C restarts empty, the client finds three blank places, and can stamp them for its own list.
  */
 import { InvalidConfigError } from "../core/errors/errors.js";
+import { invalidValue, type Entry } from "./entry.js";
 import { kindOf } from "./kinds.js";
 import type { BackendSettings, NamespaceField } from "./kind.js";
 
@@ -26,6 +27,20 @@ export function rejectMixedNamespaces(backends: readonly BackendSettings[]): voi
       throw new InvalidConfigError(backend.place, rule, found.join(", but "));
     }
   }
+}
+
+/** A backend that ignored the `prefix` setting would still share its locks. Throws an `InvalidConfigError`. */
+export function rejectUnusedPrefix(backends: readonly BackendSettings[], prefix: Entry): void {
+  const without = backends.find(({ fields }) => fields.prefix === undefined);
+  if (without === undefined) return;
+
+  const instead = kindOf(without.scheme)?.fields.includes("collection") ? "collection" : "table";
+  const others = backends.some(({ fields }) => fields.prefix !== undefined);
+  throw invalidValue(
+    prefix,
+    `omitted, because ${without.url} has no prefix: set its ${instead} instead, as in ?${instead}=NAME` +
+      (others ? ", and add ?prefix=NAME to the URLs that take one" : ""),
+  );
 }
 
 /**

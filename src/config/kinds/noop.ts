@@ -5,7 +5,8 @@ export const noopKind: Kind = {
   kind: "noop",
   schemes: { noop: { tls: false } },
   forms: "noop: (locks nothing; for tests, and only as the sole backend)",
-  fields: ["name"],
+  // The prefix has no effect, but tests can keep the setting of production.
+  fields: ["name", "prefix"],
   hosts: "none",
   port: 0,
   pathIs: "nothing",

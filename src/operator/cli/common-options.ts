@@ -1,12 +1,15 @@
 /** Reads the common options, and merges them with environment variables and the configuration file. */
+import { homedir } from "node:os";
+import { isAbsolute, resolve } from "node:path";
 import { readEnvironment } from "../../config/environment.js";
-import { type Entry, NOTHING, type RawConfig, urlList } from "../../config/entry.js";
+import { type Entry, NOTHING, type RawConfig, type RawList, urlList } from "../../config/entry.js";
 import { readFile } from "../../config/file.js";
+import type { BackendSettings } from "../../config/kind.js";
 import { SINGLE_HOST_URL } from "../../config/kinds/sqlite.js";
-import { readConfig, type Config } from "../../config/read-config.js";
+import { readBackends, readConfig, type Config } from "../../config/read-config.js";
 import { flagOf, SETTING_NAMES } from "../../config/schema.js";
 import { splitList } from "../../config/url.js";
-import { InvalidKeyError, formatValue } from "../../core/errors/errors.js";
+import { InvalidConfigError, InvalidKeyError, formatValue } from "../../core/errors/errors.js";
 import { checkKey } from "../../core/options/keys.js";
 import { LIMITS } from "../../core/options/limits.js";
 import type { Arguments } from "./arguments.js";
@@ -19,7 +22,31 @@ export async function readCommonOptions(
 ): Promise<Config> {
   const { env } = process;
   const sources = [argumentsOf(args), readEnvironment(env), await readFile(entryOf(args, "--config"), env)];
-  return readConfig(sources, minTtlMs);
+  const config = readConfig(sources, minTtlMs);
+  config.backends.forEach(rejectRelativeFile);
+  return config;
+}
+
+/**
+ * The backends of `--remove`. They get the `prefix` setting too, or staging's command would retire
+ * production's stamp on a shared server. Throws an `InvalidConfigError`.
+ */
+export function readRemoved(args: Arguments, { settings }: Config): readonly BackendSettings[] {
+  const backends = readBackends(listOf(args, "--remove"), new Map(), settings.get("prefix")?.entry);
+  backends.forEach(rejectRelativeFile);
+  return backends;
+}
+
+/**
+ * Cron starts a command in the home directory, and a user starts it anywhere, so each would lock another
+ * file. A path from the configuration file is already absolute.
+ */
+function rejectRelativeFile({ kind, path = "", place, url }: BackendSettings): void {
+  if (kind !== "sqlite" || isAbsolute(path)) return;
+  // A shell doesn't expand the ~ in sqlite:~/locks.db.
+  const absolute = resolve(path.replace(/^~(?=\/)/, homedir)).replace(/[%?#\s]/g, encodeURIComponent);
+  const rule = `a URL with an absolute path, such as sqlite:${absolute}, because each working directory would have its own locks`;
+  throw new InvalidConfigError(place, rule, formatValue(url));
 }
 
 /**
@@ -45,9 +72,12 @@ export function readKey(args: Arguments): string {
 
 function argumentsOf(args: Arguments): RawConfig {
   const settings = new Map(SETTING_NAMES.map((name) => [name, entryOf(args, flagOf(name))]));
-  const urls = args.all("backend").flatMap(splitList);
-  const backends = urls.length === 0 ? undefined : urlList({ kind: "option", name: "--backend" }, urls);
-  return { ...NOTHING, settings, backends };
+  return { ...NOTHING, settings, backends: listOf(args, "--backend") };
+}
+
+function listOf(args: Arguments, flag: string): RawList | undefined {
+  const urls = args.all(flag.slice(2)).flatMap(splitList);
+  return urls.length === 0 ? undefined : urlList({ kind: "option", name: flag }, urls);
 }
 
 function entryOf(args: Arguments, flag: string): Entry | undefined {

@@ -5,7 +5,7 @@ import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { MAX_NPM_INSTALL_MS, npmInstall, type Installed } from "../package/installed.js";
 
-const RUN = ["run", "--backend", "sqlite:locks.db", "--key", "backup", "--"];
+const RUN = ["run", "--key", "backup", "--"];
 
 let project: Installed;
 beforeAll(async () => {
@@ -15,7 +15,8 @@ afterAll(() => project?.remove());
 
 function yarn(...args: readonly string[]): Promise<{ stdout: string }> {
   const bin = join(project.dir, "node_modules/yarn/bin/yarn.js");
-  return promisify(execFile)(process.execPath, [bin, "--silent", ...args], { cwd: project.dir });
+  const env = { ...process.env, QUORUM_LOCK_BACKENDS: `sqlite:${join(project.dir, "locks.db")}` };
+  return promisify(execFile)(process.execPath, [bin, "--silent", ...args], { cwd: project.dir, env });
 }
 
 test.each([["echo ran"], ["ls -la"], ["df -h"], ["npm run backup -- full"]])(

@@ -11,6 +11,7 @@ import { once } from "node:events";
 import { existsSync } from "node:fs";
 import type { Writable } from "node:stream";
 import { fileURLToPath } from "node:url";
+import { LOCK_VARIABLES } from "../../../config/schema.js";
 import { helperEnvironment } from "./helper-environment.js";
 import { CommandLineError, EXIT, signalExitCode } from "../exit-codes.js";
 import { send } from "./process-group.js";
@@ -35,14 +36,9 @@ const SHELL = "/bin/sh";
 const RELAY = fileURLToPath(new URL("./relay.js", import.meta.url));
 const SCRIPT = 'read -r _ <&3 && exec "$@" 3<&-';
 
-/**
- * The variables that describe the command's lock. Any values inherited from an outer `run` describe a
- * different lock.
- */
-const LOCK_VARIABLES = ["QUORUM_LOCK_KEY", "QUORUM_LOCK_TOKEN", "QUORUM_LOCK_TOKENS", "QUORUM_LOCK_PERMIT"];
-
 /** Rejects with a {@link CommandLineError} if the process cannot be created. */
 export async function startGated(command: Command, shell: string = SHELL): Promise<GatedCommand> {
+  // Values inherited from an outer `run` describe a different lock.
   const outer = Object.entries(process.env).filter(([name]) => !LOCK_VARIABLES.includes(name));
   const env = { ...Object.fromEntries(outer), ...command.env };
   const isForShell = existsSync(shell) && Object.keys(env).every((name) => /^[A-Za-z_]\w*$/.test(name));
