@@ -24,6 +24,8 @@ export const memcachedKind: Kind = {
     const one = new Server(host, port, fields.user, fields.password, {
       conntimeout: connectTimeoutMs / 1_000,
     });
+    // Without a user, memjs takes the login from MEMCACHIER_USERNAME and the like, which is the cache's.
+    Object.assign(one, { username: fields.user });
     const client = new Client([withGetter(one, "password", () => fields.password)], { retries: 0 });
     const backend = memcached(client, given(fields, "name", "prefix"));
     return { backend, close: async () => client.close() };

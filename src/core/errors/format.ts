@@ -1,12 +1,13 @@
 /** Turns arbitrary values and thrown errors into text that is safe to log. */
+import { escapeUnseen } from "./escape.js";
 import { withoutQuotedInputs } from "./quoted-inputs.js";
 import { MAX_SHOWN_LENGTH, textWithoutPasswords, withoutPasswords } from "./secrets.js";
 
-/** A value for an error message: one short line without passwords. */
+/** A value for an error message: one short line without passwords or control characters. */
 export function formatValue(value: unknown): string {
   if (typeof value === "string") {
     if (value.length > MAX_SHOWN_LENGTH) return `a string of ${value.length} characters`;
-    const text = JSON.stringify(withoutPasswords(value));
+    const text = escapeUnseen(JSON.stringify(withoutPasswords(value)));
     return text.length <= 80 ? text : `${text.slice(0, 60)}…" (${value.length} characters)`;
   }
   if (typeof value === "function") return "a function";
@@ -76,7 +77,7 @@ export function causeChainOf(error: unknown): readonly unknown[] {
  * The messages of a user's error and its causes, without credentials: "fetch failed: connect ECONNREFUSED".
  */
 export function describeError(error: unknown): string {
-  return textWithoutPasswords(chainText(error, MAX_NESTING).slice(0, MAX_MESSAGE_LENGTH));
+  return escapeUnseen(textWithoutPasswords(chainText(error, MAX_NESTING).slice(0, MAX_MESSAGE_LENGTH)));
 }
 
 function chainText(error: unknown, nesting: number): string {
@@ -122,7 +123,7 @@ export function describeStack(error: unknown): string | undefined {
         const text = stack.includes(message)
           ? stack.replace(message, () => shown)
           : `${shown}\n${withoutQuotedInputs(stack, chain)}`;
-        return textWithoutPasswords(text.slice(0, MAX_MESSAGE_LENGTH));
+        return escapeUnseen(textWithoutPasswords(text.slice(0, MAX_MESSAGE_LENGTH)));
       })
       .join("\nCaused by: ");
   } catch {

@@ -34,6 +34,17 @@ export function withoutPasswords(value: string): string {
   return value.replace(LOGIN, "$1***@").replace(LOGIN_ALONE, "$1***").replace(NAMED, "$1***");
 }
 
+/** Hides a URL's credentials, even if the scheme is missing, and the values of all its parameters. */
+export function redactedUrl(url: string): string {
+  return (
+    url
+      // In ?password=a@b, what follows the "@" is no host.
+      .replace(/([?&]\w*password=)[^&]*/gi, "$1***")
+      .replace(/^([a-z][a-z0-9+.-]*:\/\/)?.*@/is, "$1***@")
+      .replace(/([?&][^=&]*=)[^&]*/gs, "$1***")
+  );
+}
+
 /** Hides the passwords of URLs in a sentence. */
 export function sentenceWithoutPasswords(text: string): string {
   return text.includes("://") ? text.replace(URL_IN_TEXT, withoutPasswords) : text;

@@ -3,6 +3,7 @@
 import { processRefs } from "../../core/runtime/process-refs.js";
 import { dispatch } from "./dispatch.js";
 import { detailsOf, explain } from "./explain.js";
+import { hideArguments } from "./hide-arguments.js";
 import { printError } from "./output/terminal.js";
 
 function fail(error: unknown): never {
@@ -13,6 +14,7 @@ function fail(error: unknown): never {
   process.exit(exitCode);
 }
 
+hideArguments(process.argv.slice(2));
 process.on("uncaughtException", fail);
 process.on("unhandledRejection", fail);
 // Node's default listener adds the process id and a hint about Node flags. Deprecation warnings are meant for

@@ -5,6 +5,7 @@ import { RUN_TTL_MS_DEFAULT } from "../run/settings.js";
 import { EXIT } from "../exit-codes.js";
 import type { Arguments } from "../arguments.js";
 import { coloursOfStdout, print, printError, printJson } from "../output/terminal.js";
+import { printable } from "../../diagnosis/text.js";
 import { table } from "../output/table.js";
 
 export async function config(args: Arguments): Promise<number> {
@@ -22,7 +23,7 @@ function asText(values: readonly DescribedValue[]): string {
   return table(
     values.map(({ key, value, source, from }) => {
       const place = source === "option" ? "command line" : source;
-      return [key, value ?? "(not shown)", dim(from === null ? place : `${place} ${from}`)];
+      return [key, printable(value ?? "(not shown)"), dim(from === null ? place : `${place} ${from}`)];
     }),
   );
 }

@@ -6,6 +6,7 @@ import { writeSync } from "node:fs";
 import { isatty } from "node:tty";
 import styles, { type CSPair } from "ansi-styles";
 import { Help } from "commander";
+import { escapeUnseen } from "../../../core/errors/escape.js";
 import { sentenceWithoutPasswords } from "../../../core/errors/secrets.js";
 import { formatMs } from "../../../core/errors/format.js";
 import { EXIT } from "../exit-codes.js";
@@ -23,6 +24,10 @@ const TRY_EVERY_MS = 5;
  * command.
  */
 const MAX_MESSAGE_TRIES = 200;
+
+/** The codes that begin and end the styles of {@link coloursOfStdout}. */
+// oxlint-disable-next-line no-control-regex -- what colours are made of
+const COLOUR = /(\u001b\[(?:1|2|22|31|32|33|36|39)m)/;
 
 type Colours = Readonly<
   Record<"bold" | "dim" | "good" | "active" | "doubtful" | "bad", (text: string) => string>
@@ -57,7 +62,7 @@ export function printErrorIfTerminal(line: string): void {
 
 /** Respects https://no-color.org. */
 export function coloursOfStdout(): Colours {
-  const coloured = isTerminal() && (process.env["NO_COLOR"] ?? "") === "";
+  const coloured = isColoured();
   const style =
     ({ open, close }: CSPair) =>
     (text: string): string =>
@@ -70,6 +75,10 @@ export function coloursOfStdout(): Colours {
     doubtful: style(styles.yellow),
     bad: style(styles.red),
   };
+}
+
+function isColoured(): boolean {
+  return isTerminal() && (process.env["NO_COLOR"] ?? "") === "";
 }
 
 export function isTerminal(): boolean {
@@ -96,7 +105,7 @@ export function writeStderr(text: string): void {
 
 /** Writes the whole text, or returns the code of the error that stopped it. */
 function write(fd: number, text: string, maxTries = MAX_MESSAGE_TRIES): string | undefined {
-  let rest = Buffer.from(text);
+  let rest = Buffer.from(harmless(text));
   for (let tries = 0; rest.length > 0 && tries < maxTries; tries++) {
     try {
       rest = rest.subarray(writeSync(fd, rest));
@@ -108,6 +117,18 @@ function write(fd: number, text: string, maxTries = MAX_MESSAGE_TRIES): string |
     }
   }
   return undefined;
+}
+
+/**
+ * Escapes all control and direction characters except our own colours. It covers JSON and the log too, since
+ * `JSON.stringify` leaves most of them as they are.
+ */
+function harmless(text: string): string {
+  if (!isColoured()) return escapeUnseen(text);
+  return text
+    .split(COLOUR)
+    .map((part) => (COLOUR.test(part) ? part : escapeUnseen(part)))
+    .join("");
 }
 
 /** Such as "2026-12-20T04:00:00Z, 12m ago". */

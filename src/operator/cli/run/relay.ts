@@ -10,11 +10,13 @@
 import { spawn } from "node:child_process";
 import { Socket } from "node:net";
 import { EXIT, signalExitCode } from "../exit-codes.js";
+import { hideArguments } from "../hide-arguments.js";
 import { ENDING_SIGNALS, LEADER_SIGNALS } from "../signals.js";
 
 const GATE = 3;
 
 const [, , name = "", ...args] = process.argv;
+hideArguments([name, ...args]);
 const lines = linesOf(new Socket({ fd: GATE, writable: false }));
 const word = await lines.next();
 // Quorum-lock died before it opened the gate.
