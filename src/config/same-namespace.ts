@@ -29,7 +29,7 @@ export function rejectMixedNamespaces(backends: readonly BackendSettings[]): voi
   }
 }
 
-/** A backend that ignored the `prefix` setting would still share its locks. Throws an `InvalidConfigError`. */
+/** A backend that ignored the `prefix` setting would share its locks. Throws an `InvalidConfigError`. */
 export function rejectUnusedPrefix(backends: readonly BackendSettings[], prefix: Entry): void {
   const without = backends.find(({ fields }) => fields.prefix === undefined);
   if (without === undefined) return;

@@ -3,8 +3,9 @@ import type { MemoryBackend } from "../../backends/memory.js";
 import type { Kind } from "../kind.js";
 
 /**
- * Lockers that are open at the same time share a backend by its prefix and name, so they exclude each other as they
- * would on a server. The backend is dropped with its last locker, which gives every test a clean slate.
+ * Lockers that are open at the same time share a backend by its prefix and name, so they exclude each
+ * other as they would on a server. The backend is dropped with its last locker, which gives every test a
+ * clean slate.
  */
 const shared = new Map<string, { readonly backend: MemoryBackend; users: number }>();
 
