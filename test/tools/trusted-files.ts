@@ -103,7 +103,7 @@ export const FEATURES: readonly { readonly name: string; readonly files: Files; 
   {
     name: "`init` and repairs",
     files: {
-      "core/admin": "bootstrap repair check-health",
+      "core/admin": "bootstrap repair force-release change-everywhere check-health",
       "core/api": "locker-admin",
       "core/store": "requester",
       "operator/cli/commands": "init release quarantine raise-token",
