@@ -5,6 +5,7 @@ import { Redis } from "ioredis";
 import { expect, onTestFinished, vi } from "vitest";
 import { redis } from "../../../src/backends/redis.js";
 import { loadConfig } from "../../../src/config/index.js";
+import { realTime } from "../../../src/core/runtime/real-time.js";
 import type { Backend } from "../../../src/core/store/backend.js";
 import {
   eventualFault,
@@ -173,18 +174,41 @@ await describeWithServer("redis-7", "a scripted Sentinel", () => {
     ask.mockResolvedValue(null);
     await expectRefusal(/knows no primary named main/);
     ask.mockResolvedValueOnce(["127.0.0.1", replica.port]);
-    await expectRefusal(/did not name a primary/);
+    await expectRefusal(/knows no primary named main/);
   });
 
-  test("works without INFO, and isn't asked for its peers with updateSentinels: false", async ({
+  test("works without INFO, and its peers aren't learned with updateSentinels: false", async ({
     server,
     session,
   }) => {
     const primary = await server();
     await primary.cli("ACL", "SETUSER", "default", "-info");
+    script(primary).peers.mockResolvedValue([["ip", "127.0.0.1", "port", "1", "flags", "sentinel"]]);
+    const natMap = vi.fn<(address: string) => null>(() => null);
+    await putInService(session(via(primary, { updateSentinels: false, natMap })));
+    expect(natMap).not.toHaveBeenCalledWith("127.0.0.1:1");
+  });
+
+  test("decides whether the first reply after a pause of the process counts", async ({ server, session }) => {
+    const primary = await server();
     const { peers } = script(primary);
-    await putInService(session(via(primary, { updateSentinels: false })));
-    expect(peers).not.toHaveBeenCalled();
+    const opened = session(via(primary));
+    await putInService(opened);
+    const monotonicMs = realTime.monotonicMs.bind(realTime);
+    let pausedMs = 0;
+    const clock = vi.spyOn(realTime, "monotonicMs").mockImplementation(() => monotonicMs() + pausedMs);
+    onTestFinished(() => clock.mockRestore());
+
+    pausedMs += 60_000;
+    await grant(opened, "confirmed");
+
+    peers.mockResolvedValue([["ip", "127.0.0.1", "port", "1", "flags", "sentinel,disconnected"]]);
+    pausedMs += 60_000;
+    await expectFault(
+      grant(opened, "unconfirmed"),
+      "BACKEND_DISCONNECTED",
+      /no Sentinel that reaches a majority/,
+    );
   });
 
   test("is not replaced by a peer that it has only ever reported as disconnected", async ({
