@@ -55,7 +55,7 @@ const RULES = [
         ...LOCKER_LAYERS.slice(0, level).flat(),
         ...BASICS,
         "core/runtime/",
-        "core/store/(address|batcher|limiter|session|event-loop)",
+        "core/store/(address|batcher|limiter|retirement|session|event-loop)",
       ],
       types: [BACKEND],
     })),

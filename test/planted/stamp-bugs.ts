@@ -60,8 +60,14 @@ export const STAMP_BUGS: readonly StampBug[] = [
       edit(EXTEND, "if (core.servers.seesOtherStamp)", "if (false)"),
       edit(EXTEND, "core.servers.seesOtherStamp ?", "false ?"),
     ],
-    incident: "a wrong list takes a restarted server, until an operator repairs it",
+    incident: "a change retires only one server, under a holder",
     harm: "a stopped client has extended its lease",
+  },
+  {
+    without: "a client that sees another list's stamp ends its leases",
+    edits: [edit(SERVERS, "this.onRivalStamp?.();", ";")],
+    incident: "a wrong list takes a restarted server and its lock, and the right list learns of it late",
+    harm: TWO_HOLDERS,
   },
   {
     without: "a client that sees another stamp stops stamping",

@@ -248,11 +248,25 @@ export const INCIDENTS = {
 
     await world.nudge(holder, 1_000);
     await world.refuse(holder);
-    if (await world.succeeds(world.until(holder.lease.extend())))
-      world.wrong.add("a stopped client has extended its lease");
 
     await world.until(world.newHost([a, b, c]).locker.admin.changeServers());
     await world.contend(holder, RECOVERY_MS);
+  },
+
+  async "a wrong list takes a restarted server and its lock, and the right list learns of it late"(world) {
+    const [a, b, c] = (await world.deploy("VVV")) as Three;
+    a.restart();
+    await world.time.advance(RECOVERY_MS);
+    const stray = await world.hold([a]);
+
+    // Nothing can prevent the second grant, but the reply of A must end it.
+    const host = world.newHost([a, b, c]);
+    const lateMs = 50 + world.upTo(1_000);
+    host.links[0]?.setDelay({ toMs: [lateMs, lateMs], backMs: [1, 1] });
+    const keepAlive = world.pick([true, false]);
+    const lease = await world.until(host.locker.acquire(KEY, { ttlMs: TTL_MS, keepAlive }));
+    await world.time.advance(lateMs + 50);
+    if (stray.lease.remainingMs > 0 && lease.remainingMs > 0) world.wrong.add("the lock has two holders");
   },
 
   async "a server restarts under a client that a change has left behind"(world) {
@@ -326,6 +340,20 @@ export const INCIDENTS = {
       world.newHost([a, b, c], { without: [a] }),
       world.newHost([a, b, d], { without: [b] }),
     );
+  },
+
+  async "a change retires only one server, under a holder"(world) {
+    const [a, b, c] = (await world.deploy("DDD")) as Three;
+    const [d] = world.newServers("D") as Three;
+    const holder = await world.hold([a, b, c]);
+    for (const server of [b, c, d]) server.losesStamps = true;
+    await world.succeeds(world.change([a, b, d], { remove: [c] }));
+
+    await world.nudge(holder, 1_000);
+    await world.refuse(holder);
+    if (holder.lease.signal.aborted) world.wrong.add("a good lease was lost");
+    if (await world.succeeds(world.until(holder.lease.extend())))
+      world.wrong.add("a stopped client has extended its lease");
   },
 
   async "a change shortens maxValidityMs under a frozen or partitioned holder"(world) {

@@ -16,6 +16,11 @@ export interface Requester {
   hasGivenUp(): boolean;
   /** A lease depends on the request, so it should skip any queue. Default false. */
   readonly isUrgent?: boolean | undefined;
+  /**
+   * The lock must last even if its holder dies, as a minimum hold or a detached lock does. Only a store on
+   * the holder's own host needs to know: it may let a power cut take other locks along with their holders.
+   */
+  readonly outlivesHolder?: boolean | undefined;
   /** This `inspect` only asks whether the key is locked, so a store may skip looking up the expiry. */
   readonly ignoresExpiry?: boolean;
 }

@@ -12,6 +12,7 @@ import { isEnough } from "../../protocol/quorum.js";
 import { areNew, listOf, stampOf, type Stamp } from "../../protocol/stamp.js";
 import { after } from "../../protocol/time.js";
 import type { BackendIdentity, PeekReply } from "../../store/backend.js";
+import { isRetirement } from "../../store/retirement.js";
 import { ClockWatch } from "../endpoint/clock-watch.js";
 import {
   Endpoint,
@@ -30,6 +31,8 @@ export class Servers implements EndpointObserver, Surveyor {
   remembered: Stamp | undefined;
   /** True once any server has been seen in service. */
   hasStarted = false;
+  /** Called after each reply with a {@link Servers.rivalStamp}. */
+  onRivalStamp: (() => void) | undefined;
   readonly #parts: LockerParts;
   readonly #reports: ServerReports;
   #isSurveyDue: boolean;
@@ -63,6 +66,17 @@ export class Servers implements EndpointObserver, Surveyor {
    */
   get seesOtherStamp(): boolean {
     return this.endpoints.some(({ otherStamp }) => otherStamp !== undefined);
+  }
+
+  /**
+   * The refusal by a server whose stamp may belong to another holder. No lease outlasts it. Suppose C has
+   * restarted, and a client that only lists C has stamped it and locked a key. If a lease on that key from A
+   * and B ran until its expiry, so would both jobs.
+   *
+   * A retired stamp is no client's, and `change-servers` lets no new list lock before the old leases expire.
+   */
+  get rivalStamp(): BackendError | undefined {
+    return this.endpoints.find(({ otherStamp }) => otherStamp && !isRetirement(otherStamp))?.otherStamp;
   }
 
   /** Why this client has stopped locking, going by the latest replies. Undefined if it hasn't. */
@@ -135,6 +149,7 @@ export class Servers implements EndpointObserver, Surveyor {
     if (this.remembered !== undefined) this.#reports.onStopped(fault);
     endpoint.otherStamp = fault;
     this.remembered = undefined;
+    if (!isRetirement(fault)) this.onRivalStamp?.();
   }
 
   /**

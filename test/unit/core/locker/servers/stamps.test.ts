@@ -1,5 +1,10 @@
 /** One scenario for each way in which the rules of `protocol/stamp.ts` could give two holders, or no lock. */
+import { once } from "node:events";
 import { describe, expect, test } from "vitest";
+import { internalsOf } from "../../../../../src/core/locker/hold/internals.js";
+import { Wait } from "../../../../../src/core/locker/time/wait.js";
+import { resolveAcquire } from "../../../../../src/core/options/calls.js";
+import type { RecipeContext } from "../../../../../src/core/recipes/recipe.js";
 import { createStage, startedClient, wipe, type Client, type ClientOptions, type Stage } from "../stage.js";
 import {
   ABC,
@@ -23,6 +28,13 @@ function tryLock(stage: Stage, { locker }: Client, key = "other"): Promise<unkno
 async function strayStampOnC(stage: Stage): Promise<void> {
   wipe(stage, [2]);
   await stage.wait(stage.client({ of: [2] }).locker.admin.bootstrap());
+}
+
+/** A `change-servers` was interrupted after its first write. */
+async function retireC(stage: Stage): Promise<void> {
+  const session = stage.session(2);
+  const { incarnation, stamp = expect.fail("it is stamped") } = (await session.status()).identity;
+  await session.writeStamp({ incarnation, stamp: { ...stamp, isRetired: true }, skipsQuarantine: false });
 }
 
 describe("a server only votes for clients with its stamp", () => {
@@ -138,6 +150,41 @@ describe("a client that sees another stamp", () => {
     expect(client.events("warning")).toMatchObject([{ ...MISMATCH, backend: "b3" }]);
   });
 
+  test("ends every kind of lease at once, and leaves the locks to their release", async () => {
+    const stage = createStage();
+    const client = await startedClient(stage, { ttlMs: 30_000 });
+    const { locker } = client;
+    const leases = [
+      await stage.wait(locker.acquire("renewed", { keepAlive: true })),
+      await stage.wait(locker.acquire("plain", { keepAlive: false })),
+      await stage.wait(locker.acquire("long", { keepAlive: false, ttlMs: 3_600_000 })),
+      await stage.wait(locker.semaphore("pool", { permits: 2 }).acquire()),
+    ];
+    const job = locker.withLock("job", ({ signal }) => once(signal, "abort"));
+    const failing = job.catch((error: unknown) => error);
+    await stage.time.advance(10);
+    await strayStampOnC(stage);
+
+    const lasting = stage.lasting(Promise.all([locker.isLocked("other").catch(() => undefined), failing]));
+    expect(await lasting).toBeLessThan(100);
+    expect(await failing).toMatchObject({ code: "LEASE_LOST", reason: "revoked" });
+    expect(leases.map(({ remainingMs }) => remainingMs)).toEqual([0, 0, 0, 0]);
+    expect(client.events("lost")).toHaveLength(5);
+    expect((await stage.owners("plain"))[0]).toBeDefined();
+  });
+
+  test("gets no valid lease from an attempt that it had won before", async () => {
+    const stage = createStage();
+    const client = await startedClient(stage);
+    const { core, win, hold } = internalsOf(client.locker) as unknown as RecipeContext;
+    const options = resolveAcquire({}, core.resolved, "manual");
+    const won = await stage.wait(win("job", options, new Wait(core.system, 0)));
+    await strayStampOnC(stage);
+    await stage.wait(core.servers.survey());
+
+    expect(hold(won, options).signal.reason).toMatchObject({ reason: "revoked" });
+  });
+
   test("doesn't win the attempt in which it sees it", async () => {
     const stage = createStage();
     const client = await startedClient(stage);
@@ -198,7 +245,7 @@ describe("a client that sees another stamp", () => {
     const stage = createStage();
     const client = await startedClient(stage, { ttlMs: 30_000 });
     const lease = await stage.wait(client.locker.acquire("job", { keepAlive: true }));
-    await strayStampOnC(stage);
+    await retireC(stage);
     await stage.time.advance(12_000);
     expect(await stage.error(lease.extend())).toMatchObject(MISMATCH);
 
