@@ -4,7 +4,6 @@
  */
 import { readFileSync, realpathSync, statfsSync } from "node:fs";
 import { open } from "node:fs/promises";
-import { uptime } from "node:os";
 import { realTime, unfaked } from "../../core/runtime/real-time.js";
 
 export interface Host {
@@ -15,8 +14,6 @@ export interface Host {
   monotonicMs(): number;
   /** Unix milliseconds. */
   wallMs(): number;
-  /** When the host booted, according to the current wall clock. */
-  bootedAtWallMs(): number;
   /** The file system's Linux magic number, or undefined if unknown. */
   fileSystem(folder: string): number | undefined;
   /** True if the file is bind-mounted without its directory. False if unknown. */
@@ -42,9 +39,6 @@ export function thisHost(): Host {
     expiryClock: bootId === undefined ? "wall" : "monotonic",
     monotonicMs: bootId === undefined ? () => realTime.wallMs() : sinceBootMs,
     wallMs: () => realTime.wallMs(),
-    // `uptime()` includes time spent in suspend, but under LXC it is only the container's uptime.
-    bootedAtWallMs: () =>
-      bootId === undefined ? 0 : realTime.wallMs() - Math.max(uptime() * 1000, sinceBootMs()),
     fileSystem: (folder) => ifAvailable(() => statfsSync(folder).type),
     isMounted: (file) =>
       ifAvailable(() => mountPoints(readFileSync(MOUNTS, "utf8")).has(realpathSync(file))) ?? false,

@@ -128,6 +128,8 @@ export interface ResolvedAcquire {
   readonly mayBeForgotten: boolean;
   readonly ownerSuffix: string;
   readonly callKind: CallKindName;
+  /** Set for a minimum hold; see `Requester.outlivesHolder`. */
+  readonly outlivesHolder?: true;
 }
 
 /** {@link CallbackOptions} after validation, with defaults applied. */

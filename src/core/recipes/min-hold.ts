@@ -26,7 +26,7 @@ export async function acquireWithMinHold(
   minHoldMs: number,
 ): Promise<MinHold> {
   const { core } = internals;
-  const longer = { ...options, ttlMs: Math.max(minHoldMs, options.ttlMs) };
+  const longer = { ...options, ttlMs: Math.max(minHoldMs, options.ttlMs), outlivesHolder: true } as const;
   const leases = await (options.waitMs === 0
     ? acquireUnlessHeld(internals, keys, longer, minHoldMs)
     : internals.acquire(keys, longer));

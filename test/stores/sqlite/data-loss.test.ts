@@ -1,9 +1,8 @@
-/** Restarts of the host, clocks, and files that were replaced. */
+/** Clocks, and files that were replaced. */
 import { spawnSync } from "node:child_process";
 import fs, { existsSync, rmSync } from "node:fs";
 import { rename, rm, writeFile } from "node:fs/promises";
 import { syncBuiltinESMExports } from "node:module";
-import os from "node:os";
 import { dirname } from "node:path";
 import { setImmediate } from "node:timers/promises";
 import { setFlagsFromString } from "node:v8";
@@ -38,50 +37,16 @@ async function collectGarbage(): Promise<void> {
   await setImmediate();
 }
 
-test("after a restart of the host all locks are free and all counters remain", async ({ path, onHost }) => {
-  const wallMs = (): number => Date.now();
-  const before = onHost(path, { bootId: "first", monotonicMs: () => HOUR_MS + performance.now(), wallMs });
-  await putInService(before);
-  const fence = await grant(before, "k", { ttlMs: 60_000 });
-  expect((await acquire(before, "k", { owner: BOB })).kind).toBe("held");
-  // The monotonic clock begins again. By its value the lock would last for another hour.
-  const bootedAt = Date.now();
-  const after = onHost(path, {
-    bootId: "second",
-    monotonicMs: () => performance.now(),
-    wallMs,
-    bootedAtWallMs: () => bootedAt,
-  });
-  expect((await after.status()).kind).toBe("in-service");
-  expect((await after.inspect("k")).lock).toBeUndefined();
-  expect(await grant(after, "k", { owner: BOB })).toBeGreaterThan(fence);
-  expect((await after.inspect("k")).lock?.remainingMs).toBeLessThan(HOUR_MS);
-});
-
-test("a wrong wall clock before a restart of the host cannot make old locks last longer", async ({
-  path,
-  onHost,
-}) => {
-  const before = onHost(path, { bootId: "first" });
-  await putInService(before);
-  await grant(before, "k", { ttlMs: 60_000 });
-  const bootedAt = Date.now() + 10;
-  const after = onHost(path, { bootId: "second", bootedAtWallMs: () => bootedAt });
-  expect((await acquire(after, "k", { owner: BOB })).kind).toBe("granted");
-});
-
 test("a container with its own boot id respects a lock until it expires by the wall clock", async ({
   path,
   onHost,
 }) => {
   const one = onHost(path, { bootId: "one" });
   await putInService(one);
-  const bootedAt = Date.now() - HOUR_MS;
   await grant(one, "k", { ttlMs: 700 });
   const other = onHost(path, {
     bootId: "other",
     monotonicMs: () => performance.now(),
-    bootedAtWallMs: () => bootedAt,
   });
   const refused = await acquire(other, "k", { owner: BOB });
   expect(refused.kind === "held" && (refused.remainingMs ?? 0) > 0 && (refused.remainingMs ?? 0) <= 700).toBe(
@@ -90,23 +55,6 @@ test("a container with its own boot id respects a lock until it expires by the w
   await eventually("it ended", async () => (await acquire(other, "k", { owner: BOB })).kind === "granted");
   expect((await acquire(one, "k")).kind).toBe("held");
 });
-
-test.runIf(process.platform === "linux")(
-  "a container that shows its own uptime respects a lock that is older than the container",
-  async ({ path, onHost, after }) => {
-    const one = onHost(path, { bootId: "one" });
-    await putInService(one);
-    await grant(one, "k", { ttlMs: 60_000 });
-    const uptime = vi.spyOn(os, "uptime").mockReturnValue(0);
-    syncBuiltinESMExports();
-    after(() => {
-      uptime.mockRestore();
-      syncBuiltinESMExports();
-    });
-    const other = onHost(path, { bootId: "other" });
-    expect((await acquire(other, "k", { owner: BOB })).kind).toBe("held");
-  },
-);
 
 test("without /proc, locks expire by the wall clock, and the health check says so", async ({
   path,
@@ -122,7 +70,6 @@ test("without /proc, locks expire by the wall clock, and the health check says s
   await grant(session, "k");
 
   expect(Math.abs(host.monotonicMs() - Date.now())).toBeLessThan(60_000);
-  expect(host.bootedAtWallMs(), "no lock counts as older than the boot").toBe(0);
   expect((await acquire(onHost(path, {}), "k", { owner: BOB })).kind).toBe("held");
   expect((await session.checkHealth()).findings.at(-1)).toMatchObject({ level: "warning", topic: "clock" });
 });
@@ -159,7 +106,7 @@ test.for(["one", "other"])(
     let pauseMs = 0;
     const monotonicMs = (): number => (elapsedMs += pauseMs);
     const inContainer = (bootId: string) =>
-      onHost(path, { bootId, monotonicMs, wallMs: () => startedMs + monotonicMs(), bootedAtWallMs: () => 0 });
+      onHost(path, { bootId, monotonicMs, wallMs: () => startedMs + monotonicMs() });
     const holder = inContainer("one");
     await putInService(holder);
     const fence = await grant(holder, "k", { ttlMs: 60_000 });

@@ -67,11 +67,20 @@ await describeWithServer("redis-7", "a power cut under durable Redis", () => {
   itLosesLocks("with appendfsync no", onRedis("no"));
 });
 
-// The boot id stays the same here. A real reboot also frees the locks, since their holders are gone.
+// The boot id stays the same here. `sqlite/reboot.test.ts` changes it.
 describe("a power cut under SQLite", () => {
   describe('with synchronous: "full"', () => itKeepsLocks(onSqlite({ synchronous: "full" })));
   itKeepsMetadata(onSqlite({}));
   itLosesLocks("by default", onSqlite({}));
+
+  test("keeps a lock that outlives its holder", async ({ cutAfter }) => {
+    const hold = { key: KEY, owner: ALICE, ttlMs: 15_000, proposal: BigInt(Date.now()) * 1000n };
+    const { restarted } = await cutAfter(onSqlite({}), (session) =>
+      session.acquire(hold, { outlivesHolder: true, hasGivenUp: () => false }),
+    );
+
+    expect(await acquire(restarted, KEY, { owner: BOB })).toMatchObject({ kind: "held" });
+  });
 
   test("keeps a counter that is ahead of the clock", async ({ cutAfter }) => {
     const tomorrow = BigInt(Date.now() + 86_400_000) * 1000n;
