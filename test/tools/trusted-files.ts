@@ -45,7 +45,11 @@ export const CORE: readonly { readonly files: Files; readonly duty: string }[] =
     duty: "Read the clock before the first request, count each server once, and never release a lock that is in use.",
   },
   {
-    files: { "core/locker/servers": "servers survey", "core/locker/query": "query" },
+    files: {
+      "core/locker/servers": "servers survey",
+      "core/locker/query": "query",
+      "core/store": "retirement",
+    },
     duty: "Stop at another stamp or a duplicate server. Read all servers before stamping any.",
   },
   {
