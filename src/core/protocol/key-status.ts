@@ -2,6 +2,7 @@
  * Summarizes the records of one key on all backends, for `inspect` and `list`. No decision about a lease uses
  * it. It is a plain quorum read (Gifford 1979), and writes nothing back.
  */
+import { isWriter } from "./owner.js";
 import { higherFence } from "./token.js";
 
 /**
@@ -113,7 +114,9 @@ function ownedBy(locks: readonly Locked[], owner: string): readonly Locked[] {
 }
 
 function tokenOf(held: readonly Locked[], quorum: number): bigint | undefined {
-  return held.find(({ fence }) => held.filter(({ counter }) => counter === fence).length >= quorum)?.fence;
+  // A writer raises the token of its plain lock above the fences that it was granted.
+  const candidates = held.map(({ owner, fence, counter }) => (isWriter(owner) ? counter : fence));
+  return candidates.find((token) => held.filter(({ counter }) => counter === token).length >= quorum);
 }
 
 function nthLargest(locks: readonly Locked[], nth: number): number | undefined {

@@ -29,7 +29,7 @@ export function ownerSuffix(label: string): string {
 }
 
 /**
- * Marks an {@link ownerSuffix} as a writer's. Only `inspect` reads the mark: without it, a writer looks like
+ * Marks an {@link ownerSuffix} as a writer's. Only reads depend on the mark: without it, a writer looks like
  * 16 readers.
  */
 export function writerSuffix(suffix: string): string {

@@ -86,7 +86,7 @@ export class Supervisor implements WatchdogEvents {
   /** By the monotonic clock alone, because a killed process can't exit while the host is suspended. */
   #giveUpAtMs: number | undefined;
   #interruptedAt: SharedInstant | undefined;
-  #lost: LossReason | undefined;
+  #lost: { readonly reason: LossReason; readonly outage?: string } | undefined;
   /** The last failed renewal. Cleared by a successful one. */
   #failed: { readonly key: string; readonly votes: readonly VoteReport[] } | undefined;
   #timer: NodeJS.Timeout | undefined;
@@ -106,8 +106,8 @@ export class Supervisor implements WatchdogEvents {
         this.#updateWatchdog();
       }),
       locker.on("atRisk", (event) => (this.#failed = event)),
-      locker.on("lost", ({ reason }) => {
-        this.#lost = reason;
+      locker.on("lost", (loss) => {
+        this.#lost = loss;
         this.#check();
       }),
     ];
@@ -268,8 +268,10 @@ export class Supervisor implements WatchdogEvents {
 
   #lossText(action: string): string {
     const keys = keysText(this.#parts.lease.keys);
-    if (this.#lost === "revoked") {
-      return `lock ${keys} was revoked: it is gone from a majority of backends (force-released, evicted or deleted); ${action}`;
+    if (this.#lost?.reason === "revoked") {
+      const why =
+        this.#lost.outage ?? "it is gone from a majority of backends (force-released, evicted or deleted)";
+      return `lock ${keys} was revoked: ${why}; ${action}`;
     }
     if (this.#failed !== undefined) {
       const { key, votes } = this.#failed;

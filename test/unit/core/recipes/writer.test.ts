@@ -109,6 +109,14 @@ test("isLocked sees a writer, and not a reader", async () => {
   ]);
 });
 
+test("getHolder shows a writer's token", async () => {
+  const { stage, locker } = await startedStage();
+  const tokens = await stage.wait(
+    write(locker, async ({ token }) => [token, (await locker.getHolder("k"))?.token]),
+  );
+  expect(new Set(tokens as unknown[]).size).toBe(1);
+});
+
 test("a writer that waits for a plain holder lets readers in", async () => {
   const { stage, locker } = await startedStage();
   await stage.wait(locker.acquire("k"));
