@@ -1,6 +1,6 @@
 /**
- * One bug for each rule about stamps, and about holds after a data loss. Each names the incident of `restart-world.ts` that finds it, and what
- * goes wrong there.
+ * One bug for each rule about stamps, and about holds after a data loss. Each names the incident of
+ * `restart-world.ts` that finds it, and what goes wrong there.
  */
 import type { Incident } from "../simulation/restart-world.js";
 import type { Edit } from "./edit.js";
@@ -127,7 +127,7 @@ export const STAMP_BUGS: readonly StampBug[] = [
   },
   {
     without: "servers that have all just restarted are no founders",
-    edits: [edit(STAMP, "isInit || areNew(blank)", "true")],
+    edits: [edit(STAMP, "isInit || durable.length > 0", "true")],
     incident: "all servers restart under a frozen or partitioned holder",
     harm: TWO_HOLDERS,
   },

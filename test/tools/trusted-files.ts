@@ -55,7 +55,7 @@ export const CORE: readonly { readonly files: Files; readonly duty: string }[] =
   {
     files: {
       "core/locker/hold":
-        "held-leases held-lease lease-expiry lease-renewal lease-errors renewer run-under callback-scope",
+        "held-leases held-lease lease-expiry lease-renewal lease-errors renewer run-under callback-scope returned-work",
     },
     duty: "Never revive a lease, abort its signal in time, and release it only after the callback has returned.",
   },
@@ -87,6 +87,7 @@ export const FEATURES: readonly { readonly name: string; readonly files: Files; 
     name: "other kinds of lock",
     files: {
       "core/recipes": "*",
+      "core/protocol": "hold",
       "core/locker/wait": "local-queue",
       "core/locker/time": "wait",
       "core/locker/hold": "detached-lock",
@@ -164,7 +165,7 @@ export const UNTRUSTED: readonly { readonly name: string; readonly files: Files;
         "core/locker/query": "lock-read read-error",
         "core/locker/vote": "outcome",
         "core/locker/servers": "server-reports",
-        "core/locker/hold": "lease-reporter hold-warnings unawaited-work",
+        "core/locker/hold": "lease-reporter hold-warnings forgotten-leases",
         "core/locker/endpoint": "clock-watch",
         "core/protocol": "lock-verdict wall-clocks",
         "operator/diagnosis": "*",

@@ -17,6 +17,13 @@ export function setMaxListeners(): void {
 
 export const inspect = { custom: Symbol("inspect") };
 
+/** A page has only one realm. */
+export const types = {
+  isPromise: (value: unknown): boolean => value instanceof Promise,
+  isSet: (value: unknown): boolean => value instanceof Set,
+  isMap: (value: unknown): boolean => value instanceof Map,
+};
+
 /** The simulator's jobs never nest locker calls. */
 export class AsyncLocalStorage {
   getStore(): undefined {

@@ -4,8 +4,8 @@
  * Suppose A, B and C store an hour's hold, and A and B restart a minute apart. Their quarantines only outlast
  * leases, so they would soon grant the key again. A call with a hold therefore applies the quarantine's rule
  * to its own length: **a server's grant only counts if the server has lost no data for the length of the
- * hold.** Such a server would still have any hold that it has stored and that hasn't ended. An earlier hold is
- * on a quorum, so every quorum of counted grants includes a server that would have refused.
+ * hold.** Such a server would still have any hold that it has stored and that hasn't ended. An earlier hold
+ * is on a quorum, so every quorum of counted grants includes a server that would have refused.
  *
  * A server that is too young may still reply "held", and that counts as ever.
  */
@@ -45,8 +45,8 @@ export function mayAgeInTime({ quorum, votes }: Tally, waitLeftMs: number): bool
 }
 
 /**
- * True if a try must no longer run its job. Suppose two hosts try at the same moment, and one is delayed until
- * the other's hold has ended. It finds the key free, although this period's job has run.
+ * True if a try must no longer run its job. Suppose two hosts try at the same moment, and one is delayed
+ * until the other's hold has ended. It finds the key free, although this period's job has run.
  */
 export function isTooLate({ lengthMs, triedAt }: Hold, now: Instant): boolean {
   return triedAt !== undefined && elapsedMs(triedAt, now) >= lengthMs;

@@ -8,8 +8,8 @@
 import { LockHeldError } from "../errors/errors.js";
 import { isInsideCallback, type ScopeOptions } from "../locker/hold/callback-scope.js";
 import type { Lease } from "../locker/lease.js";
-import type { Slot } from "./reader-slot.js";
-import { foundAround, runAround } from "./reentrant.js";
+import { foundAround, runAround } from "./around.js";
+import type { Slot } from "./slot.js";
 
 export type EnclosingCall =
   | { readonly kind: "read"; readonly keys: readonly string[]; readonly slot: Slot }

@@ -79,7 +79,10 @@ export class Permits {
     }
   }
 
-  /** Takes the locks of one call, and rewrites its errors to show the name that the caller used. See `withFullTtl`. */
+  /**
+   * Takes the locks of one call, and rewrites its errors to show the name that the caller used. See
+   * `withFullTtl`.
+   */
   async asGroup<T extends HeldLease | readonly HeldLease[]>(
     options: ResolvedAcquire,
     wait: Wait,

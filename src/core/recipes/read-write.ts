@@ -15,10 +15,11 @@ import {
 } from "../options/calls.js";
 import { blocksItself } from "./nesting.js";
 import { Permits } from "./permits.js";
-import { Readers, type Slot } from "./reader-slot.js";
+import { Readers } from "./reader-slot.js";
 import { checkName, optionsAndCallback, type RecipeContext } from "./recipe.js";
 import { enterCall, heldAround, ReentrantCall } from "./reentrant.js";
 import { joinLeases } from "./several-keys.js";
+import type { Slot } from "./slot.js";
 import { acquireAsWriter } from "./writer.js";
 
 /**

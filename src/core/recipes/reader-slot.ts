@@ -1,6 +1,5 @@
 /** The slot that all readers in one process share. */
 import { AbortedError } from "../errors/errors.js";
-import type { HeldLease } from "../locker/hold/held-lease.js";
 import { either, NEVER, within } from "../locker/time/interruption.js";
 import type { ResolvedAcquire } from "../options/calls.js";
 import { LIMITS } from "../options/limits.js";
@@ -11,38 +10,13 @@ import { isSeenFree } from "../locker/query/holders.js";
 import { acquireAny } from "./acquire-any.js";
 import type { Permits } from "./permits.js";
 import type { RecipeContext } from "./recipe.js";
+import { Slot } from "./slot.js";
 
 /**
  * New readers may join a slot for this long. After that the process checks for a waiting writer, which costs
  * one read.
  */
 const ADMIT_MS = 25;
-
-/** A lease and its number of readers. The last reader releases it. */
-export class Slot {
-  readonly lease: HeldLease;
-  /** New readers may join until then. */
-  admitsUntil: Instant;
-  #readers = 0;
-
-  constructor(lease: HeldLease, admitsUntil: Instant) {
-    this.lease = lease;
-    this.admitsUntil = admitsUntil;
-  }
-
-  get isInUse(): boolean {
-    return this.#readers > 0 && this.lease.remainingMs > 0;
-  }
-
-  join(): this {
-    this.#readers++;
-    return this;
-  }
-
-  async leave(): Promise<void> {
-    if (--this.#readers === 0) await this.lease.releaseInBatch();
-  }
-}
 
 /**
  * A reader that relies on another one. It receives the slot, the other reader's refusal, or nothing if it

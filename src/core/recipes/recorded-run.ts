@@ -1,12 +1,12 @@
 /**
  * A minimum hold whose run leaves a record, for `quorum-lock run --min-hold`. Suppose a job fails, and
- * Kubernetes starts it again during its hold. If that retry skipped like any late host, the job would count as
- * complete.
+ * Kubernetes starts it again during its hold. If that retry skipped like any late host, the job would count
+ * as complete.
  *
  * The record is one more lock, whose key has the run's id. It is held **while the run is alive, and after it
  * has succeeded**. A failed run releases it, and that of a killed run expires like any lease. It is taken
- * before the hold, and the hold's owner names the run. So a hold that names a run without a record has failed,
- * and one that names none, as the library's holds do, says nothing.
+ * before the hold, and the hold's owner names the run. So a hold that names a run without a record has
+ * failed, and one that names none, as the library's holds do, says nothing.
  */
 import { NoQuorumError } from "../errors/errors.js";
 import type { LockerCore } from "../locker/core.js";
@@ -106,7 +106,9 @@ export class RecordedRun {
     return acquire(this.#keys, { ...options, ownerSuffix: runSuffix(this.#id, options.ownerSuffix) });
   }
 
-  /** Until the run has succeeded, the record only has the lease's TTL. Its owner allows for the longer one. */
+  /**
+   * Until the run has succeeded, the record only has the lease's TTL. Its owner allows for the longer one.
+   */
   async #ensureRecord(ofHold: ResolvedAcquire): Promise<void> {
     if (this.#record !== undefined && this.#record.remainingMs > 0) return;
     await this.end();
@@ -119,7 +121,8 @@ export class RecordedRun {
 }
 
 /**
- * Explains why a key was held. Resolves to undefined unless its holder is a failed run. Rejects with `NO_QUORUM` if the backends can't tell.
+ * Explains why a key was held. Resolves to undefined unless its holder is a failed run. Rejects with
+ * `NO_QUORUM` if the backends can't tell.
  */
 export async function findFailedRun(core: LockerCore, heldKey: string): Promise<FailedRun | undefined> {
   const holds = await locksOn(core, heldKey);
@@ -160,7 +163,9 @@ async function locksOn(core: LockerCore, key: string): Promise<readonly Sighting
   throw new NoQuorumError(key, whyNoQuorum(core));
 }
 
-/** The lock that is on the most backends. In a tie, the newer ones are attempts that it is about to defeat. */
+/**
+ * The lock that is on the most backends. In a tie, the newer ones are attempts that it is about to defeat.
+ */
 function mainLockOf(seen: readonly Sighting[]): Lock | undefined {
   const copiesOf = (lock: Lock): number => seen.filter((each) => isOwnedBy(each, lock)).length;
   return seen.filter(isLock).sort((a, b) => copiesOf(b) - copiesOf(a) || Number(a.fence - b.fence))[0];

@@ -2,30 +2,17 @@
  * Reentrancy: an inner `withLock` borrows the lease of an outer call that holds its key. The outer call is
  * found through `AsyncLocalStorage`, so callers needn't pass anything along.
  */
-import { AsyncLocalStorage } from "node:async_hooks";
 import { formatValue, LockHeldError, type LocalLease } from "../errors/errors.js";
 import { either, throwIfInterrupted } from "../locker/time/interruption.js";
 import type { HeldLease } from "../locker/hold/held-lease.js";
 import { LocalQueue } from "../locker/wait/local-queue.js";
 import type { ResolvedAcquire } from "../options/calls.js";
 import { Wait } from "../locker/time/wait.js";
+import { foundAround, runAround } from "./around.js";
 import type { RecipeContext } from "./recipe.js";
 
 /** The innermost call that holds each key. */
 type CallByKey = ReadonlyMap<string, ReentrantCall>;
-
-/** Shared by all lockers and recipes, because each storage slows down every promise in the process. */
-const around = new AsyncLocalStorage<ReadonlyMap<object, unknown>>();
-
-/** Finds what an enclosing call stored under `place`. */
-export function foundAround(place: object): unknown {
-  return around.getStore()?.get(place);
-}
-
-/** Runs `callback` so that calls inside of it find `value`. */
-export function runAround<T>(place: object, value: unknown, callback: () => T): T {
-  return around.run(new Map(around.getStore()).set(place, value), callback);
-}
 
 /** The lease that an enclosing call holds on the key. */
 export function heldAround(context: RecipeContext, key: string): LocalLease | undefined {

@@ -1,10 +1,10 @@
 /**
  * The locks of a writer: the plain lock of its name, and then all slots.
  *
- * The plain lock comes first, so that a writer never keeps readers out while it waits for a plain holder. Only
- * the holder of the gate may hold some slots while it waits for the rest. Otherwise a writer and one of
- * version 0.1.0, which takes no plain lock, could get half of the slots each, and deadlock. The gate also tells
- * readers that a writer is waiting.
+ * The plain lock comes first, so that a writer never keeps readers out while it waits for a plain holder.
+ * Only the holder of the gate may hold some slots while it waits for the rest. Otherwise a writer and one of
+ * version 0.1.0, which takes no plain lock, could get half of the slots each, and deadlock. The gate also
+ * tells readers that a writer is waiting.
  */
 import { AbortedError } from "../errors/errors.js";
 import type { HeldLease } from "../locker/hold/held-lease.js";

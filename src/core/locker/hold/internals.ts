@@ -10,7 +10,7 @@ import type { Acquired } from "../vote/outcome.js";
 import type { HeldLease } from "./held-lease.js";
 
 /** Resolves to one lease for each key. `wait` is given if the call began to wait before it got here. */
-export type Acquire = (
+type Acquire = (
   keys: readonly string[],
   options: ResolvedAcquire,
   wait?: Wait,

@@ -20,8 +20,8 @@ const GENERATOR: LazyWork = { what: "a generator", remedy: "Iterate over it insi
 const GENERATOR_TAGS: readonly unknown[] = ["Generator", "AsyncGenerator", "Iterator Helper"];
 
 /**
- * The work in a callback's result: the result itself, and the items of arrays, sets and maps at any depth. The
- * fields of other objects are left alone, so `{ done: promise }` passes a promise out of the lock.
+ * The work in a callback's result: the result itself, and the items of arrays, sets and maps at any depth.
+ * The fields of other objects are left alone, so `{ done: promise }` passes a promise out of the lock.
  */
 export class ReturnedWork {
   /** The reasons of the promises that have rejected. */
@@ -56,7 +56,9 @@ export class ReturnedWork {
     throw new InvalidOptionError("callback", "a function that awaits its work", what, message);
   }
 
-  /** Waiting for a promise counts as handling its rejection, so Node won't report one that the caller ignores. */
+  /**
+   * Waiting for a promise counts as handling its rejection, so Node won't report one that the caller ignores.
+   */
   failureText(key: string): string {
     const { failures } = this;
     const count = failures.length === 1 ? "a promise that" : `${failures.length} promises that`;

@@ -13,7 +13,6 @@ type Call = () => Promise<unknown>;
 type Kind = (locker: Locker, limit: Limit, job: Job) => Call;
 
 const MINUTE_MS = 60_000;
-const THEN = "then";
 const REENTRANT = { reentrant: true };
 
 const LOCKS: Record<string, Kind> = {
@@ -180,10 +179,11 @@ describe.each(Object.entries({ ...LOCKS, ...LEADER }))("a function under %s", (_
     expect(await lockedKeys()).toEqual([]);
   });
 
-  const ran = (): never => expect.fail("its then was called");
+  // oxlint-disable-next-line unicorn/no-thenable -- stands for an ORM's query
+  const query = { then: (): never => expect.fail("its then was called") };
   test.each([
-    ["an array with a query", () => [Promise.resolve(), { [THEN]: ran }]],
-    ["an array with a lazy promise", () => [Object.assign(Promise.resolve(), { [THEN]: ran })]],
+    ["an array with a query", () => [Promise.resolve(), query]],
+    ["an array with a lazy promise", () => [Object.assign(Promise.resolve(), query)]],
     [
       "a generator",
       function* () {

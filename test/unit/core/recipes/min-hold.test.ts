@@ -136,7 +136,9 @@ test("a call that is aborted before its callback starts leaves no hold", async (
   expect(await isHeldAt(5_000)).toBe(false);
 });
 
-/** The servers restarted so long ago that they can't have lost a hold, but their quarantine is yet to start. */
+/**
+ * The servers restarted so long ago that they can't have lost a hold, but their quarantine is yet to start.
+ */
 async function restartedLongAgo(stage: Stage, indexes?: readonly number[]): Promise<void> {
   wipe(stage, indexes);
   await stage.time.advance(HOUR_MS);
