@@ -17,6 +17,7 @@ const DRIVERS =
 const ASYNC_CONTEXT = "core/runtime/async-context";
 const REAL_TIME = "core/runtime/real-time";
 const LEADERSHIP = "core/runtime/leadership";
+const LEASE_PARTS = "core/runtime/lease-parts";
 const BACKEND = "core/store/backend";
 const BASICS = ["core/(protocol|errors|options)/", ASYNC_CONTEXT];
 const LOCK = [...BASICS, "core/locker/"];
@@ -45,6 +46,7 @@ const RULES = [
   { of: "core/protocol/" },
   { of: "core/runtime/process-refs", may: [ASYNC_CONTEXT, REAL_TIME], types: ["core/protocol/time"] },
   ...[ASYNC_CONTEXT, LEADERSHIP, REAL_TIME].map((of) => ({ of })),
+  { of: LEASE_PARTS, types: ["core/errors/details"] },
   { of: "core/errors/", types: ["core/protocol/"] },
   { of: "core/store/", may: ["core/(errors|protocol)/", REAL_TIME] },
   { of: "core/options/", may: [...BASICS, "core/store/address"], types: [BACKEND] },
@@ -67,6 +69,7 @@ const RULES = [
       "core/protocol/(time|backoff|deadlines|validity|owner)",
       ASYNC_CONTEXT,
       LEADERSHIP,
+      LEASE_PARTS,
     ],
     types: [BACKEND],
   },
@@ -90,7 +93,7 @@ const RULES = [
       "core/errors/",
       "core/protocol/token",
       "core/options/keys",
-      "core/runtime/(async-context|leadership|real-time)",
+      "core/runtime/(async-context|leadership|lease-parts|real-time)",
     ],
   },
   {
@@ -130,13 +133,14 @@ const RULES = [
       "core/errors/",
       "core/protocol/(metadata|owner|stamp|time|token)",
       "core/store/(batches|records|session|session-metadata)",
+      LEASE_PARTS,
     ],
     types: [BACKEND, "core/store/store", "core/protocol/lock-record"],
   },
 
   {
     of: "index",
-    may: ["core/errors/errors", "core/api/create-locker"],
+    may: ["core/errors/(errors|lock-lost)", "core/api/create-locker"],
     types: ["(core|backends|guard|config)/"],
   },
   {

@@ -1,20 +1,21 @@
 /** Checks fencing tokens for a resource in this process's memory. */
 import { StaleTokenError } from "../core/errors/errors.js";
 import { checkLeases, type LeaseLike, type MultiLeaseLike } from "./lease.js";
+import { refuseEnded, reportingRejectionSync } from "./rejection.js";
 
 export type { CheckedLease, LeaseLike, MultiLeaseLike } from "./lease.js";
 
 /** Protects one resource in this process; see {@link memoryGuard}. */
 export interface MemoryGuard {
   /**
-   * Throws if a newer holder has passed this guard. Equal tokens pass, because one holder may write many
+   * Throws if a newer holder has passed this guard, or if the lease has ended. Equal tokens pass, because one holder may write many
    * times. A lease on an array of keys guards all of them.
    *
    * **Write in the same iteration of the event loop:** during an `await`, a newer holder could write. **Also
    * call it before any read that the write depends on,** or an older holder could still write after that
    * read.
    *
-   * @throws StaleTokenError, InvalidKeyError, InvalidOptionError
+   * @throws StaleTokenError, RolledBackError, InvalidKeyError, InvalidOptionError
    */
   check(lease: LeaseLike | MultiLeaseLike): void;
 }
@@ -39,13 +40,15 @@ export interface MemoryGuard {
 export function memoryGuard(): MemoryGuard {
   const marks = new Map<string, number>();
 
-  return {
-    check(lease) {
-      for (const { key, token } of checkLeases(lease)) {
-        const highest = marks.get(key);
-        if (highest !== undefined && token < highest) throw new StaleTokenError(key, { token, highest });
-        marks.set(key, token);
-      }
-    },
-  };
+  function check(lease: LeaseLike | MultiLeaseLike): void {
+    const leases = checkLeases(lease);
+    for (const { key, token } of leases) {
+      const highest = marks.get(key);
+      if (highest !== undefined && token < highest) throw new StaleTokenError(key, { token, highest });
+    }
+    refuseEnded(lease, leases[0].key);
+    for (const { key, token } of leases) marks.set(key, token);
+  }
+
+  return { check: (lease) => reportingRejectionSync(lease, () => check(lease)) };
 }

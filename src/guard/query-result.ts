@@ -5,18 +5,18 @@
  */
 import { types } from "node:util";
 import { InvalidOptionError } from "../core/errors/errors.js";
-import { tokenIn } from "../core/protocol/token.js";
 import { GUARD_COMMENT } from "./nesting.js";
+
+/** A connection, or a wrapper around an ORM's transaction. */
+export interface Queryable {
+  query(text: string): PromiseLike<unknown>;
+}
 
 /**
  * Runs a statement. Also throws an error that a wrapper returns as a value: by itself, or as in `{ error }`
  * and `[error, rows]`.
  */
-export async function resultOf(
-  guard: string,
-  tx: { query(text: string): PromiseLike<unknown> },
-  statement: string,
-): Promise<unknown> {
+export async function resultOf(guard: string, tx: Queryable, statement: string): Promise<unknown> {
   if (typeof tx?.query !== "function") {
     throw new InvalidOptionError(`${guard}(tx)`, "a connection, or an object with a query function", tx);
   }
@@ -44,7 +44,9 @@ export function unconfirmedError(guard: string): Error {
  * to a number.
  */
 export const MARK_LABEL = "quorum-lock: mark ";
-const LABELED_MARK = new RegExp(`^${MARK_LABEL}(\\d+)$`);
+
+/** The same for the number of marks that a statement has advanced. */
+export const COUNT_LABEL = "quorum-lock: advanced ";
 
 /** A table that the catalog lists under the name of the table of marks. */
 export interface FoundTable {
@@ -64,18 +66,15 @@ export function tableIn(result: unknown): FoundTable | undefined {
 /** The server puts this before the name of a schema or a database. */
 export const SCHEMA_LABEL = "quorum-lock: schema ";
 
-export function schemaIn(result: unknown): string | undefined {
+/** The text that follows `label` in a result. */
+export function labeledIn(result: unknown, label: string): string | undefined {
   return findNested(result, (value) =>
-    typeof value === "string" && value.startsWith(SCHEMA_LABEL)
-      ? value.slice(SCHEMA_LABEL.length)
-      : undefined,
+    typeof value === "string" && value.startsWith(label) ? value.slice(label.length) : undefined,
   );
 }
 
-export function markIn(result: unknown): number | undefined {
-  return findNested(result, (value) =>
-    typeof value === "string" ? tokenIn(LABELED_MARK.exec(value)?.[1]) : undefined,
-  );
+export function schemaIn(result: unknown): string | undefined {
+  return labeledIn(result, SCHEMA_LABEL);
 }
 
 /**
@@ -90,7 +89,8 @@ export function findNested<T>(
   depth = 0,
 ): T | undefined {
   // With a binary character set or `typeCast: false`, text arrives as bytes.
-  const own = read(Buffer.isBuffer(value) ? value.toString() : value);
+  if (Buffer.isBuffer(value)) return read(value.toString());
+  const own = read(value);
   if (own !== undefined || depth === MAX_DEPTH || typeof value !== "object" || value === null) return own;
   for (const inner of Object.values(value)) {
     const found = findNested(inner, read, depth + 1);

@@ -32,6 +32,11 @@ export function layersOf(error: unknown): readonly ServerError[] {
   }));
 }
 
+/** True if the error has one of these numbers of MySQL. */
+export function isOf(error: unknown, ...numbers: readonly number[]): boolean {
+  return layersOf(error).some(({ code }) => numbers.includes(Number(code)));
+}
+
 /** The first of these properties that is a string or a number. */
 function textIn(layer: object, ...names: readonly string[]): string {
   for (const name of names) {

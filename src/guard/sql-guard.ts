@@ -10,14 +10,8 @@ import {
 import { checkLease, checkLeases, type LeaseLike, type MultiLeaseLike } from "./lease.js";
 import { refuseNesting } from "./nesting.js";
 import type { FoundTable } from "./query-result.js";
-import {
-  copyOf,
-  MARGIN_MS,
-  MAX_WAIT_MS,
-  runTransaction,
-  sqlOf,
-  type TransactionPool,
-} from "./run-transaction.js";
+import { MARGIN_MS, MAX_WAIT_MS, runTransaction, type TransactionPool } from "./run-transaction.js";
+import { copyOf, sqlOf } from "./statement.js";
 
 /** The methods that `postgresGuard` and `mysqlGuard` share. `Tx` has the driver's methods for statements. */
 export interface SqlGuard<Tx> {
@@ -29,7 +23,8 @@ export interface SqlGuard<Tx> {
    * **Only statements on `tx` are protected,** and guards don't nest, so pass `tx` to your helpers. If the
    * callback, or work that it starts, calls any SQL guard before the callback has succeeded, that call fails,
    * and this transaction rolls back. The same goes for a statement that outlasts the callback, or that would
-   * end the transaction, such as COMMIT or MySQL's DDL. Savepoints work. Don't hide a commit in a procedure
+   * end the transaction, such as a lone COMMIT or MySQL's DDL. Savepoints work, and on PostgreSQL so does
+   * an ORM's own transaction. Don't hide a commit in a procedure
    * or a list of statements: that can only be noticed afterwards.
    *
    * **It rolls back if the lease ends or its signal aborts,** because the callback may have stopped halfway.
@@ -39,7 +34,8 @@ export interface SqlGuard<Tx> {
    * @throws OutcomeUnknownError if the transaction may have committed. **After any other error, it has not:**
    * StaleTokenError, RolledBackError, GuardBlockedError, NoTransactionError, MarkTableMissingError,
    * InvalidKeyError, InvalidOptionError, and the errors of the callback, the pool and the database,
-   * unchanged.
+   * unchanged. Once the guard has failed a statement on `tx`, its own error replaces the callback's, which
+   * may be an ORM's wrapper.
    */
   transaction<T>(lease: LeaseLike | MultiLeaseLike, callback: (tx: Tx) => T | PromiseLike<T>): Promise<T>;
   /**
@@ -61,7 +57,7 @@ export interface MarksTableOptions {
    * connection. **All writers of the same data must share one table, and services with separate locks must
    * not.**
    *
-   * So `postgresGuard` and `mysqlGuard` throw `INVALID_OPTION` where an unqualified name is ambiguous: if
+   * So `postgresGuard`, `checkPostgresToken` and `mysqlGuard` throw `INVALID_OPTION` where an unqualified name is ambiguous: if
    * PostgreSQL's current schema isn't `public`, or if the MySQL user has access to a second database.
    * `checkMysqlToken` always needs a qualified name.
    */
@@ -202,9 +198,8 @@ export function oneStatement<Method extends string>(
     await refuseNesting(call);
     const leases = [checkLease(lease, forSeveralKeys)] as const;
     refuseBuilder(`${call}(sql)`, "SQL text, followed by its values", args[0]);
-    const onlyStatement = sqlOf(args[0]);
-    if (onlyStatement === "") throw new InvalidOptionError(`${call}(sql)`, "a statement", args[0]);
-    const plan = { ...settings, call, lease, leases, onlyStatement };
+    if (sqlOf(args[0]) === "") throw new InvalidOptionError(`${call}(sql)`, "a statement", args[0]);
+    const plan = { ...settings, call, lease, leases, onlyStatement: args };
     return runTransaction(database, plan, (tx) => Reflect.apply(tx[method], tx, args));
   };
 }

@@ -1,10 +1,11 @@
 /**
- * Virtual time, fault injection and the conformance suite. Works with any test runner, or none.
+ * Lost locks, virtual time, fault injection and the conformance suite. Works with any test runner, or none.
  *
  * **Unstable:** before 1.0, any release may change this entry point.
  *
  * @module
  */
+export { loseLease } from "./lose-lease.js";
 export { createVirtualTime } from "./virtual-time.js";
 export type { VirtualClock, VirtualTime, VirtualTimeOptions } from "./virtual-time.js";
 export type { VirtualProcess } from "./virtual-process.js";

@@ -14,6 +14,7 @@ import {
   type ResolvedCallback,
 } from "../options/calls.js";
 import { writerSuffix } from "../protocol/owner.js";
+import { LEASE_PARTS, partsOf } from "../runtime/lease-parts.js";
 import { acquireAll } from "./acquire-all.js";
 import { Permits } from "./permits.js";
 import { Readers, type Slot } from "./reader-slot.js";
@@ -178,7 +179,7 @@ function blocksItself(name: string): LockHeldError {
 
 /** The part of a lease that a callback sees, under the name that the caller used. */
 function leaseAs(key: string, held: Omit<ReadLease, "key">): ReadLease {
-  return {
+  const lease: ReadLease = {
     key,
     get signal(): AbortSignal {
       return held.signal;
@@ -188,4 +189,5 @@ function leaseAs(key: string, held: Omit<ReadLease, "key">): ReadLease {
     },
     assertHeld: (forMs) => held.assertHeld(forMs),
   };
+  return Object.defineProperty(lease, LEASE_PARTS, { value: partsOf(held) });
 }

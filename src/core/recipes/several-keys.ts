@@ -7,6 +7,7 @@ import type { CallbackLease } from "../locker/hold/callback-scope.js";
 import { lossOf } from "../locker/hold/run-under.js";
 import type { ExtendOptions, LeaseJson, ReleaseOutcome } from "../locker/lease.js";
 import { createCallbackController } from "../locker/time/interruption.js";
+import { LEASE_PARTS } from "../runtime/lease-parts.js";
 
 /** A combined lease on several keys. It is valid as long as the lease on every key is valid. */
 export interface MultiLease extends AsyncDisposable {
@@ -68,6 +69,10 @@ class SeveralLeases implements JoinedLease {
   }
 
   get leases(): readonly HeldLease[] {
+    return this.#leases;
+  }
+
+  get [LEASE_PARTS](): readonly HeldLease[] {
     return this.#leases;
   }
 

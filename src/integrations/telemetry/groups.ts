@@ -2,10 +2,10 @@
  * Groups keys for metric labels. A key is never a label itself, because that would make cardinality
  * unbounded.
  */
-import type { LossReason } from "../../core/errors/errors.js";
+import type { LossReason, RejectionCode } from "../../core/errors/errors.js";
 import { LABEL, type CounterName, type Labels } from "./instruments.js";
 
-/** Later groups count as {@link OTHER}. Each group has up to 40 series. */
+/** Later groups count as {@link OTHER}. Each group has fewer than 50 series. */
 export const MAX_GROUPS = 100;
 /** The group of keys that have none. */
 const OTHER = "other";
@@ -41,6 +41,7 @@ export interface Group {
   readonly released: Counter;
   readonly failed: Readonly<Record<Failure, Counter>>;
   readonly lost: Readonly<Record<LossReason, Counter>>;
+  readonly rejected: Readonly<Record<RejectionCode, Counter>>;
 }
 
 /**
@@ -94,6 +95,13 @@ function createGroup(name: string | undefined, counters: Counter[]): Group {
       expired: counter("lost", "expired"),
       revoked: counter("lost", "revoked"),
       closed: counter("lost", "closed"),
+    },
+    rejected: {
+      STALE_TOKEN: counter("rejected", "STALE_TOKEN"),
+      ROLLED_BACK: counter("rejected", "ROLLED_BACK"),
+      GUARD_BLOCKED: counter("rejected", "GUARD_BLOCKED"),
+      MARK_CORRUPT: counter("rejected", "MARK_CORRUPT"),
+      DOCUMENT_MISSING: counter("rejected", "DOCUMENT_MISSING"),
     },
   };
 }

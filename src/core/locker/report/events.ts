@@ -1,5 +1,5 @@
 /** The types of everything that a locker reports: events, and the calls to its own exporters. */
-import type { BackendError, LossReason, VoteReport } from "../../errors/errors.js";
+import type { BackendError, LossReason, RejectionCode, VoteReport } from "../../errors/errors.js";
 import { labelOf, secretOf } from "../../protocol/owner.js";
 import type { Lease, LeaseJson, ReleaseOutcome } from "../lease.js";
 import { shortHash } from "../short-hash.js";
@@ -49,6 +49,12 @@ export interface LockerEvents {
     readonly heldMs: number;
     readonly outage?: string;
   };
+  /**
+   * A guard has rejected a call under a lease of this locker. `code` is that of its error: `STALE_TOKEN` (with
+   * `highest`), `ROLLED_BACK` for a lease that has ended, `GUARD_BLOCKED`, `MARK_CORRUPT` or
+   * `DOCUMENT_MISSING`.
+   */
+  readonly writeRejected: LeaseEvent & { readonly code: RejectionCode; readonly highest?: number };
   /** A release has finished. */
   readonly released: LeaseEvent & { readonly outcome: ReleaseOutcome; readonly heldMs: number };
   /** A backend failed. Emitted once per outage, and again if a fault occurs that requires operator action. */
@@ -118,6 +124,8 @@ export interface LockObserver {
   failed(key: string, error: unknown, waitedMs: number): void;
   /** A lease was released or lost. Called once per lease. */
   ended(lease: Lease, end: LeaseEnd, heldMs: number): void;
+  /** A guard has rejected a call under a lease. */
+  rejected?(lease: Lease, code: RejectionCode): void;
 }
 
 /** How a lease ended: "released", which includes being left to expire, or the reason why it was lost. */

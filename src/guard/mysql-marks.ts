@@ -1,0 +1,260 @@
+/**
+ * Reads and advances the marks in MySQL and MariaDB. Each step is one statement, for any number of keys.
+ *
+ * A key has two rows in the table: its mark, and its revision, which grows with every guarded transaction.
+ * InnoDB writes no new version of a row that doesn't change, so the mark alone wouldn't show a holder's
+ * second transaction to someone with an older snapshot. A revision is never below the token and stays close
+ * to it, so pruning by age removes both rows.
+ */
+import { createHash } from "node:crypto";
+import {
+  MarkCorruptError,
+  MarkTableMissingError,
+  RolledBackError,
+  StaleTokenError,
+} from "../core/errors/errors.js";
+import { tokenIn } from "../core/protocol/token.js";
+import { blockedError, type CheckedLease, type CheckedLeases } from "./lease.js";
+import {
+  findNested,
+  MARK_LABEL,
+  resultOf,
+  tableIn,
+  unconfirmedError,
+  type FoundTable,
+  type Queryable,
+} from "./query-result.js";
+import { isOf } from "./server-error.js";
+import type { SqlSettings } from "./sql-guard.js";
+
+/** The marks of one lease, as one transaction sees them. @internal */
+export interface Marks {
+  readonly tx: Queryable;
+  readonly leases: CheckedLeases;
+  readonly settings: SqlSettings;
+}
+
+/** The values of rows, by their primary keys in hexadecimal digits. */
+type Rows = ReadonlyMap<string, bigint>;
+type Row = readonly [id: string, value: bigint];
+
+/** @internal */
+export const LOCK_WAIT_TIMEOUT = 1205;
+/** @internal */
+export const CHANGED_SINCE_SNAPSHOT = 1020;
+const DATA_OUT_OF_RANGE = 1690;
+const NO_SUCH_TABLE = 1146;
+const NO_SUCH_DATABASE = 1049;
+
+const FIND_BLOCKER =
+  "Retry in a new transaction. To see who blocks it, have an administrator run this while it waits: " +
+  "SELECT waiting_pid, blocking_pid, waiting_query FROM sys.innodb_lock_waits";
+
+/** Starts the id of a revision. No key contains this byte, because it isn't valid in UTF-8. */
+const REVISION_PREFIX = "FF";
+const IS_REVISION = `k >= X'${REVISION_PREFIX}'`;
+/** Fails the statement. An overflow is an error under every sql_mode. */
+const FAIL = "GREATEST(token, 1) + 18446744073709551615";
+
+// The values that a row gets if it exists. The server locks the row before it computes them from its newest
+// version, so the check and the write are atomic. `VALUES(token)` is the value that the statement lists.
+const KEEP = `CASE WHEN ${IS_REVISION} OR token <= VALUES(token) THEN token ELSE ${FAIL} END`;
+const ADVANCE =
+  `CASE WHEN VALUES(token) < 0 THEN IF(token = -1 - VALUES(token), token, ${FAIL}) ` +
+  `WHEN ${IS_REVISION} THEN GREATEST(token + 1, VALUES(token)) ` +
+  `WHEN token <= VALUES(token) THEN VALUES(token) ELSE ${FAIL} END`;
+
+/** For {@link ADVANCE}, a negative value only demands that the row has a certain value. */
+function expectationOf([id, value]: Row): Row {
+  return [id, -1n - value];
+}
+
+/**
+ * Advances the marks as the first statement of a transaction, which has no snapshot yet. Returns the server's
+ * status flags, unless the pool hides them. @internal
+ */
+export function advanceMarks(marks: Marks): Promise<number | undefined> {
+  return upsertUnlessStale(marks, ADVANCE);
+}
+
+/**
+ * Locks the marks and compares the tokens. It changes no existing row, because a transaction always sees its
+ * own changes, however old its snapshot is. Returns the server's status flags, unless an ORM hides them.
+ *
+ * @internal
+ */
+export async function lockMarks(marks: Marks): Promise<number | undefined> {
+  try {
+    return await upsertUnlessStale(marks, KEEP);
+  } catch (error) {
+    // With innodb_snapshot_isolation, MariaDB notices an old snapshot by itself.
+    throw isOf(error, CHANGED_SINCE_SNAPSHOT) ? oldSnapshotError(marks, error) : error;
+  }
+}
+
+/**
+ * Advances the marks after {@link lockMarks}, unless the transaction's snapshot has missed a guarded commit.
+ *
+ * Suppose a request loads its user, which fixes its snapshot, and then waits for the lock while A makes a
+ * deposit. Its token is valid, but it would read the balance from before that deposit, and overwrite it.
+ *
+ * If there is no snapshot yet, the read here takes one. The marks are locked by then, so it misses nothing.
+ * Marks are compared as well as revisions, because version 0.1 writes no revisions.
+ *
+ * @internal
+ */
+export async function advanceIfSnapshotIsCurrent(marks: Marks): Promise<void> {
+  const wanted = rowsOf(marks.leases);
+  const seen = await readSnapshot(marks);
+  if (seen.size < wanted.length) {
+    // Either the rows are newer than the snapshot, or a wrapper doesn't return them.
+    const stored = await readNewestMarks(marks);
+    refuseStale(marks, stored);
+    throw stored.size === 0 ? unconfirmedError(marks.settings.call) : oldSnapshotError(marks);
+  }
+  refuseStale(marks, seen);
+
+  // A locking read could compare the rows too, but it may scan a small table, and lock other keys' marks.
+  const rows = [...[...seen].map(expectationOf), ...wanted];
+  const status = await upsert(marks, rows, ADVANCE).catch((error: unknown) => {
+    throw isOf(error, DATA_OUT_OF_RANGE) ? oldSnapshotError(marks, error) : error;
+  });
+  if (status !== undefined) return;
+
+  // The server only sends its OK packet if the statement has succeeded. Where an ORM hides that packet, a new
+  // revision is the proof.
+  const revision = revisionIdOf(marks.leases[0]);
+  const [before, after] = [seen.get(revision), (await readSnapshot(marks)).get(revision)];
+  if (after === undefined || after === before) throw unconfirmedError(marks.settings.call);
+}
+
+async function upsertUnlessStale(marks: Marks, newValue: string): Promise<number | undefined> {
+  try {
+    return await upsert(marks, rowsOf(marks.leases), newValue);
+  } catch (error) {
+    if (!isOf(error, DATA_OUT_OF_RANGE)) throw error;
+    // The error doesn't say which key is stale. Inside a transaction, the failed statement has left that row
+    // locked. Outside one, its mark may have advanced further.
+    refuseStale(marks, await readNewestMarks(marks));
+    throw new MarkCorruptError(marks.leases[0].key, tableOf(marks.settings), error);
+  }
+}
+
+function refuseStale({ leases, settings }: Marks, stored: Rows): void {
+  for (const lease of leases) {
+    const { key, token } = lease;
+    const highest = tokenIn(stored.get(markIdOf(lease)) ?? token);
+    if (highest === undefined) throw new MarkCorruptError(key, tableOf(settings));
+    const todo = "roll the transaction back, because the database keeps it open";
+    if (highest > token) throw new StaleTokenError(key, { token, highest, todo });
+  }
+}
+
+function oldSnapshotError({ leases }: Marks, cause?: unknown): Error {
+  const why = "its transaction took a snapshot before the last guarded commit, and would read old data";
+  const todo = "Roll back, and repeat the transaction with the check before any read";
+  return new RolledBackError(leases[0].key, { what: "was refused", why, todo }, cause);
+}
+
+/**
+ * The server locks the rows in the order in which they are listed. Tokens are inlined, because MySQL may
+ * compare a bound string with a number as doubles.
+ */
+async function upsert(marks: Marks, rows: readonly Row[], newValue: string): Promise<number | undefined> {
+  const values = rows.map(([id, value]) => `(X'${id}', ${value})`).join(", ");
+  const statement = `INSERT INTO ${tableOf(marks.settings)} (k, token) VALUES ${values} ON DUPLICATE KEY UPDATE token = ${newValue}`;
+  return findNested(await run(marks, statement), statusOf);
+}
+
+const LABELED_ROW = new RegExp(`^${MARK_LABEL}([0-9A-F]+) (-?\\d+)$`);
+
+function readSnapshot(marks: Marks): Promise<Rows> {
+  const ids = rowsOf(marks.leases).map(([id]) => id);
+  return read(marks, ids, "");
+}
+
+/** Only for a transaction that is about to roll back, because this may lock more rows than it reads. */
+function readNewestMarks(marks: Marks): Promise<Rows> {
+  return read(marks, marks.leases.map(markIdOf), "FOR UPDATE");
+}
+
+async function read(marks: Marks, ids: readonly string[], locking: "" | "FOR UPDATE"): Promise<Rows> {
+  const result = await run(
+    marks,
+    `SELECT CAST(CONCAT('${MARK_LABEL}', HEX(k), ' ', token) AS CHAR) AS mark ` +
+      `FROM ${tableOf(marks.settings)} FORCE INDEX (PRIMARY) WHERE k IN (${ids.map((id) => `X'${id}'`).join(", ")}) ${locking}`,
+  );
+
+  const rows = new Map<string, bigint>();
+  findNested(result, (text) => {
+    const [, id, value] = (typeof text === "string" && LABELED_ROW.exec(text)) || [];
+    if (id !== undefined && value !== undefined) rows.set(id, BigInt(value));
+    return undefined;
+  });
+  return rows;
+}
+
+async function run({ tx, leases, settings }: Marks, statement: string): Promise<unknown> {
+  const waitSeconds = Math.ceil(settings.waitMs / 1000);
+  // Only MariaDB reads this comment.
+  const limit = `/*M! SET STATEMENT innodb_lock_wait_timeout = LEAST(@@innodb_lock_wait_timeout, ${waitSeconds}) FOR */`;
+  try {
+    return await resultOf(settings.call, tx, `${limit} ${statement}`);
+  } catch (error) {
+    if (isOf(error, LOCK_WAIT_TIMEOUT)) throw blockedError(leases, FIND_BLOCKER, error);
+    if (!isOf(error, NO_SUCH_TABLE, NO_SUCH_DATABASE)) throw error;
+
+    // If the search fails too, the missing table is still the error to report.
+    const found = await findTable(tx, settings).catch(() => undefined);
+    const remedies = { statement: schemaOf(settings), existingTable: found?.name };
+    throw new MarkTableMissingError(tableOf(settings), remedies, error);
+  }
+}
+
+/** A revision is only locked after its mark, so the order of the marks still prevents deadlocks. */
+function rowsOf(leases: CheckedLeases): readonly Row[] {
+  return [markIdOf, revisionIdOf].flatMap((idOf) =>
+    leases.map((lease): Row => [idOf(lease), BigInt(lease.token)]),
+  );
+}
+
+/** Hexadecimal digits need no escaping and do not depend on the character set. */
+function markIdOf({ key }: CheckedLease): string {
+  return Buffer.from(key).toString("hex").toUpperCase();
+}
+
+/** A hash, because the longest key leaves no room for a prefix. */
+function revisionIdOf({ key }: CheckedLease): string {
+  return REVISION_PREFIX + createHash("sha256").update(key).digest("hex").toUpperCase();
+}
+
+/** The status flags of an OK packet. Undefined for any other value. @internal */
+export function statusOf(value: unknown): number | undefined {
+  const { serverStatus, affectedRows } = Object(value) as Record<string, unknown>;
+  return typeof serverStatus === "number" && affectedRows !== undefined ? serverStatus : undefined;
+}
+
+/** @internal */
+export function tableOf({ schema, name }: SqlSettings): string {
+  return schema === undefined ? `\`${name}\`` : `\`${schema}\`.\`${name}\``;
+}
+
+/** @internal */
+export function schemaOf(settings: SqlSettings): string {
+  // Keys are bytes, since in many collations "a" equals "A" and "ä".
+  return `CREATE TABLE IF NOT EXISTS ${tableOf(settings)} (k VARBINARY(512) PRIMARY KEY, token BIGINT NOT NULL) ENGINE=InnoDB;`;
+}
+
+/** It only sees the tables on which the user has some privilege. @internal */
+export async function findTable(
+  tx: Queryable,
+  { schema, name }: SqlSettings,
+): Promise<FoundTable | undefined> {
+  const isOurs = `TABLE_SCHEMA = ${schema === undefined ? "DATABASE()" : `'${schema}'`}`;
+  return tableIn(
+    await tx.query(
+      `SELECT CAST(CONCAT(IF(${isOurs}, 'our', 'other'), ' table ', TABLE_SCHEMA, '.', TABLE_NAME) AS CHAR) AS found ` +
+        `FROM information_schema.TABLES WHERE TABLE_NAME = '${name}' ORDER BY ${isOurs} DESC, TABLE_SCHEMA LIMIT 1`,
+    ),
+  );
+}
