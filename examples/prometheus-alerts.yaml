@@ -22,15 +22,36 @@ groups:
           summary: "{{ $labels.job }} can't acquire locks because too few backends are voting"
           description: "Run `quorum-lock check` to see which backends aren't voting and how to fix them."
 
-      # A job lost its lock while running, so another job may have overlapped with it.
+      # A job lost its lock while running, so another job may have overlapped with it. Prometheus may first see a
+      # new group's counter above 0, which is no increase. The second condition covers that. It looks back for an hour, so
+      # that a failed scrape doesn't make an old loss look new.
       - alert: LockLost
         expr: >
-          sum by (job, error_type) (increase(dlock_lock_lost_total{error_type!="closed"}[5m])) > 0
+          sum by (job, error_type) (
+            increase(dlock_lock_lost_total{error_type!="closed"}[5m]) > 0
+            or (dlock_lock_lost_total{error_type!="closed"} > 0
+              unless dlock_lock_lost_total{error_type!="closed"} == last_over_time(dlock_lock_lost_total{error_type!="closed"}[1h] offset 5m))
+          )
         labels:
           severity: critical
         annotations:
           summary: "A job of {{ $labels.job }} lost its lock: {{ $labels.error_type }}"
           description: "The `lost` event in the log names the key. Check what the job wrote, unless a guard protects it."
+
+      # A guard rejected a write. After a lost lock, that is its job. If it goes on, no holder can write.
+      - alert: WritesRejected
+        expr: >
+          sum by (job, error_type) (
+            increase(dlock_lock_write_rejected_total[5m]) > 0
+            or (dlock_lock_write_rejected_total > 0
+              unless dlock_lock_write_rejected_total == last_over_time(dlock_lock_write_rejected_total[1h] offset 5m))
+          )
+        labels:
+          severity: warning
+        annotations:
+          summary: "A guard rejected writes of {{ $labels.job }}: {{ $labels.error_type }}"
+          description: "The `writeRejected` event in the log names the key. If `STALE_TOKEN` keeps coming, no holder can write."
+          runbook_url: "https://github.com/quorum-lock/quorum-lock/blob/main/docs/operating/runbook.md#tokens-are-rejected"
 
       # Locks still work. They may stop working if another backend fails. A brief recovery doesn't restart the timer,
       # because a full memcached still grants the occasional lock.

@@ -8,10 +8,9 @@ import type { PostgresGuard } from "quorum-lock/guard/postgres";
 const accounts = pgTable("accounts", { id: integer().primaryKey(), balance: integer().notNull() });
 
 // #region write
-export async function setBalance(db: PostgresGuard, lease: Lease, id: number, balance: number) {
+export async function setBalance(db: PostgresGuard<Pool>, lease: Lease, id: number, balance: number) {
   await db.transaction(lease, async (tx) => {
-    const orm = drizzle({ client: tx as Pool }); // Drizzle only calls tx.query
-    await orm.update(accounts).set({ balance }).where(eq(accounts.id, id));
+    await drizzle({ client: tx }).update(accounts).set({ balance }).where(eq(accounts.id, id));
   });
 }
 // #endregion

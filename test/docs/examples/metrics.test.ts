@@ -11,6 +11,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { parse } from "yaml";
 import { resolveServer } from "../../../scripts/servers.mjs";
 import { memory } from "../../../src/backends/memory.js";
+import { memoryGuard } from "../../../src/guard/memory.js";
 import { createLocker, type Locker } from "../../../src/index.js";
 import { createMetricsExporter, type MetricsExporter } from "../../../src/integrations/prometheus.js";
 import { faulty } from "../../../src/testing/index.js";
@@ -104,7 +105,7 @@ await describeWithServer("prometheus", "the dashboard and the alerts", (name) =>
     if ("missing" in found) throw new Error(found.missing);
     const promtool = join(dirname(found.command), "promtool");
     expect(execFileSync(promtool, ["check", "metrics"], { input: page.text(), encoding: "utf8" })).toBe("");
-    expect(execFileSync(promtool, ["check", "rules", ALERTS], { encoding: "utf8" })).toMatch(/3 rules found/);
+    expect(execFileSync(promtool, ["check", "rules", ALERTS], { encoding: "utf8" })).toMatch(/4 rules found/);
   });
 
   /**
@@ -151,6 +152,27 @@ await describeWithServer("prometheus", "the dashboard and the alerts", (name) =>
     }),
   );
 
+  test.each(
+    Object.entries({
+      LockLost: "dlock_lock_lost_total",
+      WritesRejected: "dlock_lock_write_rejected_total",
+    }).flatMap(([alert, series]) => [
+      { alert, series, what: "an increase", values: "0x20 1x5", fires: true },
+      { alert, series, what: "a new series that starts at 1", values: "_x20 1x5", fires: true },
+      { alert, series, what: "a new series that starts at 0", values: "_x20 0x5", fires: false },
+      { alert, series, what: "an old value", values: "1x30", fires: false },
+      {
+        alert,
+        series,
+        what: "an old value after failed scrapes",
+        values: "1 1 stale _x10 1x20",
+        fires: false,
+      },
+    ]),
+  )("$alert for $what: $fires", ({ alert, series, values, fires }) =>
+    expectAlert(alert, fires, { [`${series}{error_type="expired"}`]: values }),
+  );
+
   test("Prometheus counts as many locks as this test", async () => {
     for (let i = 0; i < 50; i++) await cycle();
     const query = 'dlock_lock_released_total{dlock_group="invoice"}';
@@ -177,11 +199,13 @@ await describeWithServer("prometheus", "the dashboard and the alerts", (name) =>
       return [...new Set(found.map(({ labels }) => labels.alertname))].sort();
     };
     expect(await alerts()).toEqual([]);
-    await locker.acquire("invoice:2");
+    const [lease, guard] = [await locker.acquire("invoice:2"), memoryGuard()];
+    guard.check({ key: lease.key, token: lease.token + 1 });
+    expect(() => guard.check(lease)).toThrow("is stale");
     for (const backend of backends.slice(1)) backend.kill();
     // Nothing fails yet: it waits.
     const waiting = locker.acquire("invoice:1", { waitMs: 60_000 });
-    const expected = ["LockLost", "LockServerDown", "LocksUnavailable"];
+    const expected = ["LockLost", "LockServerDown", "LocksUnavailable", "WritesRejected"];
     await waitUntil({ what: "all alerts", timeoutMs: 30_000, detail: () => page.text() }, async () => {
       const found = await alerts();
       return expected.every((alert) => found.includes(alert));

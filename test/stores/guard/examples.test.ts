@@ -50,7 +50,7 @@ const url = "http://127.0.0.1:" + server.address().port + "/accounts/7";
 const outcomes = [await send(newer, "GET", url)];
 const forAnotherKey = { key: "account:8", token: 40 };
 for (const [lease, balance] of [[older, "1"], [newer, "2"], [newer, "3"], [forAnotherKey, "4"]]) {
-  outcomes.push(await send(lease, "PUT", url, balance).then(() => "ok", ({ message }) => message.slice(-3)));
+  outcomes.push(await send(lease, "PUT", url, balance).then(() => "ok", ({ code, message }) => code ?? message.slice(-3)));
 }
 console.log(outcomes.join(), await client.get("{account:7}:balance"));
 server.close();
@@ -72,7 +72,11 @@ afterAll(() => project?.remove());
 await describeWithServer("redis-7", "the examples on Redis", () => {
   test.for([
     ["a deposit", REDIS, "STALE_TOKEN 120\n"],
-    ["the HTTP server, also when a newer one writes after the check", HTTP, "100,412,ok,412,400 2\n"],
+    [
+      "the HTTP server, also when a newer one writes after the check",
+      HTTP,
+      "100,STALE_TOKEN,ok,STALE_TOKEN,400 2\n",
+    ],
   ])("refuse the older holder: %s", async ([, program = "", expected], { onTestFinished }) => {
     const server = await startRedis();
     onTestFinished(() => server.stop());

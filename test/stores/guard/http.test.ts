@@ -4,12 +4,16 @@ import express from "express";
 import { describe, expect, onTestFinished, test } from "vitest";
 import {
   fencingHeaders,
+  fromProblem,
   leaseFromHeaders,
   toProblem,
   type CheckedLease,
   type RequestHeaders,
 } from "../../../src/guard/http.js";
 import { memoryGuard } from "../../../src/guard/memory.js";
+import { isLockLost, StaleTokenError } from "../../../src/index.js";
+import { loseLease } from "../../../src/testing/index.js";
+import { watchedLocker } from "./ended-lease.js";
 import { ODD_KEYS } from "./holders.js";
 
 type Send = (headers: Record<string, string> | [string, string][]) => Promise<Response>;
@@ -112,4 +116,44 @@ test("a mistake in the handler isn't blamed on the client", () => {
 
 test("fencingHeaders refuses a token that it would round", () => {
   expect(() => fencingHeaders({ key: "k", token: 2 ** 53 })).toThrow(/lease.token/);
+});
+
+test("a lease that has ended gets no headers", async () => {
+  const { locker, rejections } = watchedLocker();
+  const lease = await locker.acquire("k");
+  await loseLease(lease);
+  expect(() => fencingHeaders(lease)).toThrow("its lease has ended");
+  expect(rejections).toMatchObject([{ code: "ROLLED_BACK" }]);
+});
+
+describe("fromProblem", () => {
+  const overTheWire = (error: unknown): unknown => JSON.parse(JSON.stringify(toProblem(error)));
+
+  test("restores a stale token, and reports it to the lease's locker", async () => {
+    const { locker, rejections } = watchedLocker();
+    const lease = await locker.acquire("k");
+    const stale = new StaleTokenError("k", { token: lease.token, highest: lease.token + 1 });
+    const restored = fromProblem(overTheWire(stale), lease);
+    expect([restored, isLockLost(restored)]).toEqual([stale, true]);
+    expect(rejections).toMatchObject([{ code: "STALE_TOKEN", highest: stale.highest }]);
+  });
+
+  test.for([{}, { "Fencing-Key": "k", "Fencing-Token": "x" }])(
+    "restores the error for %j",
+    async (headers) => {
+      const error: unknown = await (async () => leaseFromHeaders(headers))().catch(
+        (thrown: unknown) => thrown,
+      );
+      expect(fromProblem(overTheWire(error))).toEqual(error);
+    },
+  );
+
+  test.for([null, "Precondition Failed", { status: 412 }, { code: "STALE_TOKEN", key: "k", token: "x" }])(
+    "knows nothing about %j",
+    (body) => expect(fromProblem(body)).toBeUndefined(),
+  );
+
+  test.for([new Response("{}"), Promise.resolve({})])("refuses a body that hasn't been read", (body) => {
+    expect(() => fromProblem(body)).toThrow("await response.json()");
+  });
 });

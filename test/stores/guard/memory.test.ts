@@ -1,6 +1,7 @@
 /** The memory guard with eight paused holders. */
 import { expect, test } from "vitest";
 import { memoryGuard } from "../../../src/guard/memory.js";
+import { expectEndedLeaseRefused } from "./ended-lease.js";
 import { expectEveryKeyGuarded } from "./every-key.js";
 import { HOLDER_COUNT, planOf, runHolders, type Resource, type Write } from "./holders.js";
 
@@ -55,3 +56,5 @@ test("accepts a token in every form that a driver returns, and never rounds one"
     expect(() => guard.check({ key: "k", token })).toThrow(/lease.token must be/);
   }
 });
+
+test("refuses a lease that has ended", () => expectEndedLeaseRefused(memoryGuard().check));

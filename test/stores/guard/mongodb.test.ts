@@ -14,6 +14,8 @@ import { adminCommand, startReplicaSet } from "../../tools/servers/mongodb-repli
 import { describeWithServer } from "../../tools/servers/needs.js";
 import type { RunningServer } from "../../tools/servers/running-server.js";
 import { npmInstall, type Installed } from "../../docs/package/installed.js";
+import { loseLease } from "../../../src/testing/index.js";
+import { expectEndedLeaseRefused, watchedLocker } from "./ended-lease.js";
 import { expectEveryKeyGuarded } from "./every-key.js";
 import { HOLDER_COUNT, planOf, runHolders, type Write } from "./holders.js";
 
@@ -73,6 +75,23 @@ async function describeMongodbGuard(
       await server?.stop();
     });
     const stored = (): Promise<Account | null> => raw.findOne({ _id: "7" });
+
+    test.for(["a collection", "a model"])("%s refuses a lease that has ended", async (kind) => {
+      const accounts = kind === "a model" ? await modelAt(server.url) : collectionAt(server.url);
+      const { locker, rejections } = watchedLocker();
+      const lease = await locker.acquire("7");
+      const account = await read(accounts, lease);
+      const overwrite = () => account.update({ $set: { balance: 0 } });
+      await loseLease(lease);
+
+      await expect(overwrite()).rejects.toMatchObject({ code: "ROLLED_BACK" });
+      await read(accounts, await locker.acquire("7"));
+      await expect(overwrite()).rejects.toMatchObject({ code: "STALE_TOKEN" });
+      expect([await stored(), rejections.length]).toMatchObject([{ balance: 100 }, 2]);
+
+      await raw.updateOne({ _id: "7" }, { $unset: { fence: true } });
+      await expectEndedLeaseRefused((each) => read(accounts, each));
+    });
 
     /** The client behind each collection and model that a test has opened. */
     const clients = new WeakMap<object, MongoClient>();

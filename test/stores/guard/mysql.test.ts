@@ -1,18 +1,23 @@
+import { sql as drizzleSql } from "drizzle-orm";
+import { drizzle } from "drizzle-orm/mysql2";
+import { Kysely, MysqlDialect, sql as kyselySql } from "kysely";
 import mysql from "mysql2/promise";
 import callbackMysql from "mysql2";
 import oldestMysql from "mysql2-3.0";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { NoTransactionError } from "../../../src/core/errors/errors.js";
 import { checkMysqlToken, mysqlGuard, mysqlMarksSchema } from "../../../src/guard/mysql.js";
+import { loseLease } from "../../../src/testing/index.js";
 import { describeWithServers } from "../../tools/servers/needs.js";
 import type { RunningServer } from "../../tools/servers/running-server.js";
 import { isMariadb, startMysql } from "../../tools/servers/start-sql.js";
+import { watchedLocker } from "./ended-lease.js";
 import { checkInMysql, DATA_TABLES, NEEDS_TABLE, settled, testSqlGuard } from "./sql.js";
 import { mysqlDriver, testGuardedTransaction } from "./transaction.cases.js";
 
 const LEVELS = ["READ UNCOMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"] as const;
 /** After a deadlock or a change since the snapshot the transaction has to run again. */
-const RETRYABLE = new Set([1213, 1020]);
+const RETRYABLE = new Set(["ER_LOCK_DEADLOCK", "ROLLED_BACK"]);
 
 /** What is left of a result in an ORM that hides the server's status. */
 const onlyRows = ([rows]: readonly unknown[]): unknown => (Array.isArray(rows) ? rows : []);
@@ -60,7 +65,7 @@ await describeWithServers(["mariadb", "mariadb-11.8", "mysql-8.4", "mysql-9"], "
     },
     rows: async (sql, connection) => (await (connection ?? pool).query(sql))[0] as { token: string }[],
     keyIs: (key) => `k = x'${Buffer.from(key).toString("hex")}'`,
-    isRetryable: (error) => RETRYABLE.has(Number(Reflect.get(Object(error), "errno"))),
+    isRetryable: (error) => RETRYABLE.has(Reflect.get(Object(error), "code")),
     waiting: () => waiting(1),
     oldSnapshot(level, firstStatement) {
       // Only this server has innodb_snapshot_isolation on by default. The others lock the newest version of
@@ -68,7 +73,7 @@ await describeWithServers(["mariadb", "mariadb-11.8", "mysql-8.4", "mysql-9"], "
       if (name !== "mariadb-11.8") return undefined;
       const hasSnapshot =
         level === "SERIALIZABLE" || (level === "REPEATABLE READ" && firstStatement === "read");
-      return hasSnapshot ? "ER_CHECKREAD" : undefined;
+      return hasSnapshot ? "ROLLED_BACK" : undefined;
     },
     firstMarksCollide: true,
     defaultSchema: "test",
@@ -131,6 +136,71 @@ await describeWithServers(["mariadb", "mariadb-11.8", "mysql-8.4", "mysql-9"], "
     await mysqlGuard(app).createTable();
     await admin.query("CREATE TABLE test.accounts (balance int)");
     await expect(mysqlGuard(app).createTable()).rejects.toMatchObject(NEEDS_TABLE);
+  });
+
+  describe.for(["the driver", "an ORM that hides the server's status"])("through %s", (route) => {
+    const table = "test.quorum_lock_marks";
+    const commits: Readonly<Record<string, (key: string) => Promise<unknown>>> = {
+      "a new holder's transaction": (key) => inTransaction({ key, token: 2 }),
+      "a holder's second transaction": (key) => inTransaction({ key, token: 1 }),
+      "a holder's second query": (key) => mysqlGuard(pool, { table }).query({ key, token: 1 }, "DO 1"),
+      "a guard that writes no revision": (key) =>
+        pool.query(`UPDATE ${table} SET token = 2 WHERE k = ?`, [key]),
+      "the first transaction on another of the keys": (key) => inTransaction({ key: `${key} 2`, token: 1 }),
+    };
+
+    test.for(Object.entries(commits))("a snapshot that has missed %s is refused", async ([what, commit]) => {
+      const [key, connection] = [`${route} ${what}`, await connect()];
+      const orm = { query: (sql: string) => connection.query(sql).then(onlyRows) };
+      const check = () =>
+        checkInMysql(route === "the driver" ? connection : orm, {
+          tokens: new Map([key, `${key} 2`].map((each) => [each, 3])),
+        });
+      await inTransaction({ key, token: 1 });
+
+      await connection.query("START TRANSACTION");
+      await connection.query("SELECT COUNT(*) FROM data");
+      await commit(key);
+      await expect(check()).rejects.toMatchObject({ code: "ROLLED_BACK" });
+      await connection.query("ROLLBACK");
+
+      // An earlier read is harmless if only other keys have changed since, and so is a second check.
+      await connection.query("START TRANSACTION");
+      await connection.query("SELECT COUNT(*) FROM data");
+      await inTransaction({ key: "unrelated", token: 1 });
+      await check().then(check);
+      await connection.query("COMMIT");
+      expect(await markOf(key)).toBe(3);
+    });
+  });
+
+  test("a key's rows keep their stored format", async () => {
+    await pool.query(mysqlMarksSchema({ table: "format" }));
+    const db = mysqlGuard(pool, { table: "test.format" });
+    for (const token of [5, 5, 5]) await db.query({ key: "abc", token }, "DO 1");
+    expect((await pool.query("SELECT HEX(k) AS k, token FROM format ORDER BY 1"))[0]).toEqual([
+      { k: "616263", token: 5 },
+      { k: "FFBA7816BF8F01CFEA414140DE5DAE2223B00361A396177A9CB410FF61F20015AD", token: 7 },
+    ]);
+  });
+
+  test.for<[string, (tx: mysql.Pool, sql: string) => Promise<unknown>]>([
+    ["Drizzle", async (tx, sql) => drizzle({ client: tx }).execute(drizzleSql.raw(sql))],
+    [
+      "Kysely",
+      (tx, sql) => kyselySql.raw(sql).execute(new Kysely({ dialect: new MysqlDialect({ pool: tx.pool }) })),
+    ],
+  ])("%s runs on a guard's tx, and doesn't hide a rollback", async ([key, run]) => {
+    const db = mysqlGuard(pool, { table: "test.quorum_lock_marks" });
+    const lease = await watchedLocker().locker.acquire(key);
+    await db.transaction(lease, (tx) => run(tx, "REPLACE INTO data VALUES (77, 1, 0)"));
+    const lost = db.transaction(lease, async (tx) => {
+      await run(tx, "REPLACE INTO data VALUES (77, 2, 0)");
+      await loseLease(lease);
+      await run(tx, "DO 1");
+    });
+    await expect(lost).rejects.toMatchObject({ code: "ROLLED_BACK" });
+    expect((await pool.query("SELECT n FROM data WHERE id = 77"))[0]).toEqual([{ n: 1 }]);
   });
 
   test("refuses outside of a transaction", async () => {
@@ -220,7 +290,7 @@ await describeWithServers(["mariadb", "mariadb-11.8", "mysql-8.4", "mysql-9"], "
   );
 
   test.runIf(isMariadb(name))(
-    "after a read, snapshot isolation rejects with 1020, and the retry as stale",
+    "after a read, snapshot isolation rolls back, and the retry as stale",
     async () => {
       const older = await connect();
       const lease = { key: "snapshot", token: 1 };
@@ -234,8 +304,8 @@ await describeWithServers(["mariadb", "mariadb-11.8", "mysql-8.4", "mysql-9"], "
       };
 
       expect(await afterRead(() => inTransaction({ ...lease, token: 2 }))).toMatchObject({
-        errno: 1020,
-        message: expect.stringContaining("Record has changed since last read"),
+        code: "ROLLED_BACK",
+        cause: { errno: 1020 },
       });
       expect(await afterRead()).toMatchObject({ code: "STALE_TOKEN", highest: 2 });
     },

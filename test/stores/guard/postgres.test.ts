@@ -94,6 +94,12 @@ await describeWithServer("postgres", "checkPostgresToken", () => {
       '{ table: "public.quorum_lock_marks" }',
     );
 
+    const client = await tenant.connect();
+    await client.query("BEGIN");
+    const refusal = await settled(checkPostgresToken(client, lease));
+    client.release(true);
+    expect(refusal).toMatchObject(NEEDS_TABLE);
+
     const own = postgresGuard(tenant, { table: "acme.quorum_lock_marks" });
     await own.createTable();
     await own.query(lease, "SELECT 1");
@@ -228,6 +234,17 @@ await describeWithServer("postgres", "checkPostgresToken", () => {
       await suspended.query("ROLLBACK");
       await retry;
     }
+  });
+
+  test("the time limit also holds for a lease's last key", async () => {
+    const [suspended, newer] = [await connect(), await connect()];
+    for (const each of [suspended, newer]) await each.query("BEGIN");
+    await checkPostgresToken(suspended, { key: "limit c", token: 1 });
+    const tokens = new Map(["limit a", "limit b", "limit c"].map((key) => [key, 2]));
+    await expect(checkPostgresToken(newer, { tokens }, { waitMs: 50 })).rejects.toMatchObject({
+      code: "GUARD_BLOCKED",
+      message: expect.stringContaining("any of the lease's 3 keys"),
+    });
   });
 
   test("refuses every token if the mark is too high to be one", async () => {

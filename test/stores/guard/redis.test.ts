@@ -7,6 +7,7 @@ import { createClient as createClient5 } from "redis-5";
 import { afterAll, beforeAll, describe, expect, onTestFinished } from "vitest";
 import { StaleTokenError } from "../../../src/core/errors/errors.js";
 import { redisGuard, redisMarkKey, type LeaseLike, type RedisGuardClient } from "../../../src/guard/redis.js";
+import { loseLease } from "../../../src/testing/index.js";
 import { figure, test } from "../../tools/kit.js";
 import { describeWithServer, describeWithServers } from "../../tools/servers/needs.js";
 import {
@@ -16,6 +17,7 @@ import {
   type RunningRedis,
 } from "../../tools/servers/redis-server.js";
 import { startTcpProxy } from "../../tools/servers/tcp-proxy.js";
+import { expectEndedLeaseRefused, watchedLocker } from "./ended-lease.js";
 import { expectEveryKeyGuarded } from "./every-key.js";
 import { testLostReply } from "./lost-reply.js";
 import { HOLDER_COUNT, ODD_KEYS, planOf, runHolders, type Resource, type Write } from "./holders.js";
@@ -53,6 +55,25 @@ await describeWithServers(["redis-7", "redis-6", "valkey-8"], "guards in Redis",
   afterAll(async () => {
     client?.disconnect();
     await server?.stop();
+  });
+
+  test("every method refuses a lease that has ended", async () => {
+    const kv = redisGuard(client);
+    await expectEndedLeaseRefused((lease) => kv.get(lease, "ended"));
+    await expectEndedLeaseRefused((lease) => kv.fenceReads(lease));
+    await expectEndedLeaseRefused((lease) => kv.set(lease, "ended", 1));
+    await expectEndedLeaseRefused((lease) => kv.eval(lease, "return 1"));
+  });
+
+  test("a lease that ends between the two requests of a write leaves nothing in Redis", async () => {
+    const lease = await watchedLocker().locker.acquire("halfway");
+    const losing = {
+      evalsha: () => Promise.reject(new Error("NOSCRIPT")),
+      eval: (lua: string, keys: number, ...args: string[]) =>
+        client.eval(lua, keys, ...args).finally(() => loseLease(lease)),
+    };
+    await expect(redisGuard(losing).set(lease, "halfway", 1)).rejects.toMatchObject({ code: "ROLLED_BACK" });
+    expect(await client.keys("*halfway*")).toEqual([]);
   });
 
   /** `pause` runs between the two steps of a guard that is not atomic. */

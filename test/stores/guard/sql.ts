@@ -10,6 +10,8 @@ import type {
 } from "../../../src/guard/postgres.js";
 import { LIMITS } from "../../../src/core/options/limits.js";
 import { figure } from "../../tools/kit.js";
+import { loseLease } from "../../../src/testing/index.js";
+import { expectEndedLeaseRefused, watchedLocker } from "./ended-lease.js";
 import { expectEveryKeyGuarded } from "./every-key.js";
 import { HOLDER_COUNT, ODD_KEYS, planOf, runHolders, type Resource, type Write } from "./holders.js";
 
@@ -351,6 +353,53 @@ export function testSqlGuard<Client extends Connection>(db: SqlGuard<Client>) {
     await expectEveryKeyGuarded((lease) => inTransaction(lease, client));
   });
 
+  test("the check refuses a lease that has ended", async () => {
+    const client = await db.connect();
+    await expectEndedLeaseRefused((lease) => inTransaction(lease as CheckedLease, client));
+  });
+
+  test("it does so if the lease ends while the check waits for the mark", async () => {
+    const [client, rival] = [await db.connect(), await db.connect()];
+    const lease = await watchedLocker().locker.acquire("ends while waiting");
+    for (const each of [client, rival]) await each.query("START TRANSACTION");
+    await db.guard(rival, { key: lease.key, token: 1 });
+    const outcome = settled(db.guard(client, lease));
+    await db.waiting(client);
+    await loseLease(lease);
+    await rival.query("COMMIT");
+
+    expect(await outcome).toMatchObject({ code: "ROLLED_BACK" });
+    if (db.aborted !== undefined)
+      await expect(client.query("SELECT 1")).rejects.toMatchObject({ code: db.aborted });
+  });
+
+  test("the check sends as many statements for 1,000 keys as for one", async () => {
+    const client = await db.connect();
+    async function statementsFor(length: number): Promise<number> {
+      let count = 0;
+      const counting = { query: (sql: string) => (count++, client.query(sql)) } as Client;
+      await inTransaction({ tokens: new Map(Array.from({ length }, (_, i) => [`many ${i}`, 1])) }, counting);
+      return count;
+    }
+    expect(await statementsFor(1_000)).toBe(await statementsFor(1));
+  });
+
+  test("the check locks its marks in the order of their keys, and no others", async () => {
+    const [client, rival] = [await db.connect(), await db.connect()];
+    const leaseOn = (...keys: string[]) => ({ tokens: new Map(keys.map((key) => [`order ${key}`, 1])) });
+    await inTransaction(leaseOn("a", "b", "c", "d"));
+    for (const each of [client, rival]) await db.begin(each, "READ COMMITTED");
+    await db.guard(rival, leaseOn("b"));
+    const outcome = db.guard(client, leaseOn("c", "b", "a"));
+    await db.waiting(client);
+
+    // This would deadlock if the client had started with "c".
+    await db.guard(rival, leaseOn("c"));
+    await rival.query("COMMIT");
+    await outcome;
+    await inTransaction(leaseOn("d", "e"), rival);
+  });
+
   test("a client that dies in its transaction leaves neither mark nor write", async () => {
     const client = await db.connect();
     await prepare(10);
@@ -412,7 +461,7 @@ export function testSqlGuard<Client extends Connection>(db: SqlGuard<Client>) {
     for (const sql of [create, statement, statement, "START TRANSACTION"]) await client.query(sql);
     await db.guard(client, { key: "k", token: 1 }, { table });
     await client.query("COMMIT");
-    expect(await tokens(db.otherSchema.quoted)).toEqual([1]);
+    expect(await tokens(`${db.otherSchema.quoted} WHERE ${db.keyIs("k")}`)).toEqual([1]);
 
     // A second service would get separate marks if it were told to create its own table.
     await client.query("START TRANSACTION");

@@ -6,7 +6,7 @@ test.each([
   ["marks", '"public"."marks"'],
   ["locks.marks", '"locks"."marks"'],
 ])("names the schema of the table %s", async (table, qualified) => {
-  const query = vi.fn(async () => [{ mark: "quorum-lock: mark 1" }]);
+  const query = vi.fn(async () => [{ marks: "quorum-lock: advanced 1" }]);
   await checkPostgresToken({ query }, { key: "k", token: 1 }, { table });
   expect(query).toHaveBeenCalledWith(expect.stringContaining(`INTO ${qualified}`));
 });

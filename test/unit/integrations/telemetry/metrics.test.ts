@@ -1,4 +1,5 @@
 import { describe, expect, test } from "vitest";
+import { memoryGuard } from "../../../../src/guard/memory.js";
 import { instrumentLocker } from "../../../../src/integrations/opentelemetry.js";
 import { createMetricsExporter } from "../../../../src/integrations/prometheus.js";
 import { MAX_GROUPS } from "../../../../src/integrations/telemetry/groups.js";
@@ -42,6 +43,27 @@ function counted(series: Series): Series {
     Object.entries(series).filter(([name, value]) => name.includes("_total") && value !== 0),
   );
 }
+
+test("a write that a guard rejects is counted and logged", async () => {
+  const lines: unknown[] = [];
+  const log = (fields: object, text: string): void => void lines.push([fields, text]);
+  const quiet = (): void => undefined;
+  const { stage, ...client } = await startedStage({
+    logger: { debug: quiet, info: quiet, warn: quiet, error: log },
+  });
+  const [scrape, guard] = [measured(client), memoryGuard()];
+  guard.check({ key: "b", token: 2 ** 53 - 2 });
+  await stage.error(client.locker.withLock(["a", "b"], guard.check));
+
+  expect(counted(await scrape())).toEqual({
+    [ACQUIRED]: 2,
+    [RELEASED]: 2,
+    'dlock_lock_write_rejected_total{error_type="STALE_TOKEN"}': 1,
+  });
+  expect(lines).toMatchObject([
+    [{ lockEvent: "writeRejected", key: "b", code: "STALE_TOKEN" }, expect.stringContaining('on "b": token')],
+  ]);
+});
 
 describe("locks are counted once", () => {
   test("by acquire, tryAcquire and withLock", async () => {

@@ -1,0 +1,15 @@
+import { Kysely, Migrator, PostgresDialect, type MigrationProvider } from "kysely";
+import type { Pool } from "pg";
+import type { Locker } from "quorum-lock";
+import type { PostgresGuard } from "quorum-lock/guard/postgres";
+
+export async function runMigrations(locker: Locker, db: PostgresGuard<Pool>, provider: MigrationProvider) {
+  await db.createTable();
+  await locker.withLock("migrations", { waitMs: 600_000 }, (lease) =>
+    db.transaction(lease, async (tx) => {
+      const orm = new Kysely<unknown>({ dialect: new PostgresDialect({ pool: tx }) });
+      const { error } = await new Migrator({ db: orm, provider }).migrateToLatest();
+      if (error !== undefined) throw error; // Kysely returns its error instead of throwing it
+    }),
+  );
+}

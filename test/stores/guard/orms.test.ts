@@ -1,0 +1,189 @@
+/** Drizzle, Kysely and hand-written transactions on the `tx` of a guarded transaction. */
+import { sql as drizzleSql } from "drizzle-orm";
+import { drizzle } from "drizzle-orm/node-postgres";
+import { Kysely, Migrator, PostgresDialect, sql as kyselySql } from "kysely";
+import pg from "pg";
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
+import { postgresGuard, type PostgresGuard } from "../../../src/guard/postgres.js";
+import { isLockLost, OutcomeUnknownError } from "../../../src/index.js";
+import { loseLease } from "../../../src/testing/index.js";
+import { eventually } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import type { RunningServer } from "../../tools/servers/running-server.js";
+import { startPostgres } from "../../tools/servers/start-sql.js";
+import { watchedLocker } from "./ended-lease.js";
+import { settled } from "./sql.js";
+
+type Run = (sql: string) => Promise<unknown>;
+interface Orm {
+  readonly run: Run;
+  transaction(work: (run: Run) => Promise<unknown>): Promise<unknown>;
+}
+
+const kyselyOn = (pool: pg.Pool) => new Kysely<unknown>({ dialect: new PostgresDialect({ pool }) });
+
+/** The compiler checks that neither needs a cast. */
+const ORMS: Readonly<Record<string, (tx: pg.Pool) => Orm>> = {
+  Drizzle(tx) {
+    const orm = drizzle({ client: tx });
+    return {
+      run: async (sql) => orm.execute(drizzleSql.raw(sql)),
+      transaction: (work) => orm.transaction((own) => work(async (sql) => own.execute(drizzleSql.raw(sql)))),
+    };
+  },
+  Kysely(tx) {
+    const orm = kyselyOn(tx);
+    return {
+      run: (sql) => kyselySql.raw(sql).execute(orm),
+      transaction: (work) =>
+        orm.transaction().execute((own) => work((sql) => kyselySql.raw(sql).execute(own))),
+    };
+  },
+};
+
+const LEASE = { key: "ledger", token: 1 };
+const pay = (amount: number): string => `INSERT INTO ledger VALUES (${amount})`;
+const decline = (): Promise<never> => Promise.reject(new Error("declined"));
+
+await describeWithServer("postgres", "a transaction on a guard's tx", () => {
+  let server: RunningServer;
+  let pool: pg.Pool;
+  let db: PostgresGuard<pg.Pool>;
+  beforeAll(async () => {
+    server = await startPostgres({ args: ["-c", "fsync=off"] });
+    pool = new pg.Pool({ connectionString: server.url });
+    db = postgresGuard(pool);
+    await db.createTable();
+    await pool.query("CREATE TABLE ledger (amount int PRIMARY KEY)");
+  });
+  beforeEach(async () => void (await pool.query("DELETE FROM ledger")));
+  afterAll(async () => {
+    await pool?.end();
+    await server?.stop();
+  });
+
+  const paid = async (): Promise<number[]> =>
+    (await pool.query("SELECT amount FROM ledger ORDER BY amount")).rows.map(({ amount }) => amount);
+
+  describe.each(Object.entries(ORMS))("with %s", (_, ormOn) => {
+    const guarded = (work: (orm: Orm) => Promise<unknown>) => db.transaction(LEASE, (tx) => work(ormOn(tx)));
+
+    test("commits only with the guard, and rolls back by itself", async () => {
+      await guarded(async (orm) => {
+        await orm.transaction((run) => run(pay(1)));
+        await settled(orm.transaction((run) => run(pay(2)).then(decline)));
+        await settled(orm.transaction((run) => run(pay(1))));
+        await orm.run(pay(3));
+        expect(await paid()).toEqual([]);
+      });
+      await settled(guarded((orm) => orm.transaction((run) => run(pay(4))).then(decline)));
+      expect(await paid()).toEqual([1, 3]);
+    });
+
+    test("doesn't report a commit after a failed statement", async () => {
+      const outcome = guarded((orm) =>
+        orm.transaction((run) => run(pay(1)).then(() => settled(run(pay(1))))),
+      );
+      await expect(outcome).rejects.toThrow();
+      expect(await paid()).toEqual([]);
+    });
+
+    test("two at once fail the guarded transaction, even if their errors are swallowed", async () => {
+      const outcome = guarded((orm) =>
+        Promise.allSettled([1, 2].map((amount) => orm.transaction((run) => run(pay(amount))))),
+      );
+      await expect(outcome).rejects.toMatchObject({
+        code: "NO_TRANSACTION",
+        message: expect.stringContaining("a second BEGIN"),
+      });
+      expect(await paid()).toEqual([]);
+    });
+
+    test("its rollback doesn't silently undo a write from outside it", async () => {
+      const outcome = guarded(async (orm) => {
+        await orm.run(pay(1));
+        await settled(orm.transaction(() => orm.run(pay(2)).then(decline)));
+      });
+      await expect(outcome).rejects.toMatchObject({ code: "NO_TRANSACTION" });
+      expect(await paid()).toEqual([]);
+    });
+
+    test.for(["inside", "outside"])(
+      "a lock that is lost %s it gives the guard's own error",
+      async (where) => {
+        const { locker } = watchedLocker();
+        const error = await settled(
+          locker.withLock("lost", (lease) =>
+            db.transaction(lease, (tx) => {
+              const work = (run: Run) => run(pay(1)).then(() => loseLease(lease).then(() => run(pay(2))));
+              return where === "inside" ? ormOn(tx).transaction(work) : work(ormOn(tx).run);
+            }),
+          ),
+        );
+        expect(error).toMatchObject({ code: "ROLLED_BACK" });
+        expect([isLockLost(error), await paid()]).toEqual([true, []]);
+      },
+    );
+  });
+
+  test.for(
+    [
+      ["BEGIN"],
+      ["BEGIN", "BEGIN"],
+      ["BEGIN ISOLATION LEVEL SERIALIZABLE"],
+      ["START TRANSACTION READ ONLY"],
+      ["BEGIN; COMMIT"],
+      ["BEGIN", "COMMIT", "COMMIT"],
+      ["BEGIN", "ROLLBACK", "END"],
+      ["BEGIN", "COMMIT AND CHAIN"],
+      ["BEGIN", "COMMIT; SELECT 1"],
+      ["BEGIN", "PREPARE TRANSACTION 'mine'"],
+    ].map((statements) => ({ statements })),
+  )("$statements commits nothing", async ({ statements }) => {
+    const outcome = db.transaction(LEASE, async (tx) => {
+      for (const sql of [pay(1), ...statements]) await settled(tx.query(sql));
+    });
+    await expect(outcome).rejects.toMatchObject({ code: "NO_TRANSACTION" });
+    expect(await paid()).toEqual([]);
+  });
+
+  test("every spelling works, on a client from connect", async () => {
+    const statements = [
+      "begin;",
+      pay(1),
+      "END WORK -- done",
+      "/* again */ START TRANSACTION",
+      pay(2),
+      "ABORT",
+    ];
+    const commands = await db.transaction(LEASE, async (tx) => {
+      const client = await tx.connect();
+      const results = await Promise.all(statements.map((text) => client.query({ text })));
+      client.release();
+      return results.map(({ command }) => command);
+    });
+    expect(commands).toEqual(["BEGIN", "INSERT", "COMMIT", "BEGIN", "INSERT", "ROLLBACK"]);
+    expect(await paid()).toEqual([1]);
+  });
+
+  test("the guard's error doesn't replace one that reports an unknown outcome", async () => {
+    const unknown = new OutcomeUnknownError("another");
+    const outcome = db.transaction(LEASE, (tx) => tx.query("COMMIT").catch(() => Promise.reject(unknown)));
+    await expect(outcome).rejects.toBe(unknown);
+  });
+
+  test("a migrator that loses its lock leaves no advisory lock in the pool", async () => {
+    const { locker } = watchedLocker();
+    const outcome = locker.withLock("migrations", (lease) =>
+      db.transaction(lease, async (tx) => {
+        const provider = { getMigrations: async () => ({ first: { up: () => loseLease(lease) } }) };
+        throw (await new Migrator({ db: kyselyOn(tx), provider }).migrateToLatest()).error;
+      }),
+    );
+    await expect(outcome).rejects.toMatchObject({ code: "ROLLED_BACK" });
+    await eventually(
+      "the advisory lock is gone",
+      async () => (await pool.query("SELECT FROM pg_locks WHERE locktype = 'advisory'")).rowCount === 0,
+    );
+  });
+});
