@@ -22,6 +22,11 @@ export function isPlainStatement(args: readonly unknown[]): boolean {
   return PLAIN_STATEMENT.test(sqlOf(args[0])) && !hasRawSql(args);
 }
 
+/** True if the statement takes an advisory lock for its session, as Kysely's migrator does. */
+export function takesSessionLock(sql: string): boolean {
+  return /\b(pg_(try_)?advisory_lock(_shared)?|GET_LOCK)\s*\(/i.test(sql);
+}
+
 /**
  * True if a value has the method `toSqlString`, as those of `mysql.raw()` do. mysql2 pastes its result into
  * the statement, so the statement's own text doesn't show all that will run.

@@ -29,6 +29,7 @@ beforeAll(async () => {
     "throttle",
     "shared-locker",
     "crash-in-virtual-time",
+    "lost-lock",
   ];
   await addExamples(project, ["fencing/postgres-transfer", ...recipes.map((name) => `recipes/${name}`)]);
   await addExamples(project, ["recipes/bullmq"], (code) =>
@@ -282,3 +283,7 @@ async function startHost(
     return result();
   };
 }
+
+test("the test of a lost lock passes", async () => {
+  await expect(runModule(`import "./lost-lock.js"`)).resolves.toBe("");
+});
