@@ -9,7 +9,8 @@ export async function runMigrations(locker: Locker, db: PostgresGuard<Pool>, pro
     db.transaction(lease, async (tx) => {
       const orm = new Kysely<unknown>({ dialect: new PostgresDialect({ pool: tx }) });
       const { error } = await new Migrator({ db: orm, provider }).migrateToLatest();
-      if (error !== undefined) throw error; // Kysely returns its error instead of throwing it
+      // Kysely returns its error instead of throwing it.
+      if (error !== undefined) throw new Error("the migration failed", { cause: error });
     }),
   );
 }

@@ -35,7 +35,9 @@ export type InnerStep =
   | { readonly kind: "replaced"; readonly command: InnerCommand; readonly statement: string }
   | { readonly kind: "refused"; readonly error: Error };
 
-/** `client` stands for what the caller takes for one connection: `tx`, or one from `tx.connect()`. @internal */
+/**
+ * `client` stands for what the caller takes for one connection: `tx`, or one from `tx.connect()`. @internal
+ */
 export class InnerTransaction {
   readonly #call: string;
   /** Undefined unless one is open. */

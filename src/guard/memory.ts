@@ -8,8 +8,8 @@ export type { CheckedLease, LeaseLike, MultiLeaseLike } from "./lease.js";
 /** Protects one resource in this process; see {@link memoryGuard}. */
 export interface MemoryGuard {
   /**
-   * Throws if a newer holder has passed this guard, or if the lease has ended. Equal tokens pass, because one holder may write many
-   * times. A lease on an array of keys guards all of them.
+   * Throws if a newer holder has passed this guard, or if the lease has ended. Equal tokens pass, because one
+   * holder may write many times. A lease on an array of keys guards all of them.
    *
    * **Write in the same iteration of the event loop:** during an `await`, a newer holder could write. **Also
    * call it before any read that the write depends on,** or an older holder could still write after that

@@ -7,12 +7,7 @@
  * to it, so pruning by age removes both rows.
  */
 import { createHash } from "node:crypto";
-import {
-  MarkCorruptError,
-  MarkTableMissingError,
-  RolledBackError,
-  StaleTokenError,
-} from "../core/errors/errors.js";
+import { MarkCorruptError, MarkTableMissingError, StaleTokenError } from "../core/errors/errors.js";
 import { tokenIn } from "../core/protocol/token.js";
 import { blockedError, type CheckedLease, type CheckedLeases } from "./lease.js";
 import {
@@ -24,6 +19,7 @@ import {
   type FoundTable,
   type Queryable,
 } from "./query-result.js";
+import { OldSnapshotError } from "./rejection.js";
 import { isOf } from "./server-error.js";
 import type { SqlSettings } from "./sql-guard.js";
 
@@ -153,7 +149,7 @@ function refuseStale({ leases, settings }: Marks, stored: Rows): void {
 function oldSnapshotError({ leases }: Marks, cause?: unknown): Error {
   const why = "its transaction took a snapshot before the last guarded commit, and would read old data";
   const todo = "Roll back, and repeat the transaction with the check before any read";
-  return new RolledBackError(leases[0].key, { what: "was refused", why, todo }, cause);
+  return new OldSnapshotError(leases[0].key, { what: "was refused", why, todo }, cause);
 }
 
 /**

@@ -2,6 +2,7 @@
  * The `tx` of `mysqlGuard`. It has the shape of a pool from `mysql2/promise`, so that an ORM can take it in
  * place of one. All of its connections share the guarded transaction.
  */
+import { callbackify } from "node:util";
 import type { DriverMethod } from "./run-transaction.js";
 
 interface Statements {
@@ -33,15 +34,12 @@ export function guardedPool(statements: Statements): Statements {
 
 /** mysql2 keeps the pool that takes callbacks in the property `pool`. Kysely needs that one. */
 function withCallbacks(query: DriverMethod): object {
+  const queryForRows = callbackify(async (...args: unknown[]) => ((await query(...args)) as unknown[])[0]);
   const connection = {
-    query(...args: unknown[]): void {
-      const callback = args.at(-1);
+    query(...args: unknown[]): unknown {
       // Without a callback this is a stream, which `query` refuses like any function.
-      if (typeof callback !== "function") return void query(() => undefined);
-      query(...args.slice(0, -1)).then(
-        (results) => (callback as Callback)(null, ...(results as unknown[])),
-        callback as Callback,
-      );
+      if (typeof args.at(-1) !== "function") return query(() => undefined);
+      return Reflect.apply(queryForRows, undefined, args);
     },
     release() {},
   };

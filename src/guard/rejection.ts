@@ -34,6 +34,9 @@ export async function refuseEndedOrStale(
   refuseEnded(lease, key);
 }
 
+/** The `ROLLED_BACK` of a guard that has refused a transaction's snapshot. It counts as a rejection. */
+export class OldSnapshotError extends RolledBackError {}
+
 /** Runs a guard's call, and reports its rejection. */
 export async function reportingRejection<T>(lease: object, call: () => Promise<T>): Promise<T> {
   try {
@@ -77,7 +80,8 @@ function rejectionIn(error: unknown, lease: object): WriteRejection | undefined 
       return { key: error.key, code: error.code };
     case "ROLLED_BACK":
       // A rollback for a shutdown or a broken connection is no rejection, and must not raise an alert.
-      return endOf(lease) === undefined ? undefined : { key: error.key, code: error.code };
+      if (endOf(lease) === undefined && !(error instanceof OldSnapshotError)) return undefined;
+      return { key: error.key, code: error.code };
     default:
       return undefined;
   }

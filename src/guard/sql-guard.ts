@@ -57,9 +57,9 @@ export interface MarksTableOptions {
    * connection. **All writers of the same data must share one table, and services with separate locks must
    * not.**
    *
-   * So `postgresGuard`, `checkPostgresToken` and `mysqlGuard` throw `INVALID_OPTION` where an unqualified name is ambiguous: if
-   * PostgreSQL's current schema isn't `public`, or if the MySQL user has access to a second database.
-   * `checkMysqlToken` always needs a qualified name.
+   * So `postgresGuard`, `checkPostgresToken` and `mysqlGuard` throw `INVALID_OPTION` where an unqualified
+   * name is ambiguous: if PostgreSQL's current schema isn't `public`, or if the MySQL user has access to a
+   * second database. `checkMysqlToken` always needs a qualified name.
    */
   readonly table?: string | undefined;
 }

@@ -7,6 +7,7 @@ import oldestMysql from "mysql2-3.0";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { NoTransactionError } from "../../../src/core/errors/errors.js";
 import { checkMysqlToken, mysqlGuard, mysqlMarksSchema } from "../../../src/guard/mysql.js";
+import { isLockLost } from "../../../src/index.js";
 import { loseLease } from "../../../src/testing/index.js";
 import { describeWithServers } from "../../tools/servers/needs.js";
 import type { RunningServer } from "../../tools/servers/running-server.js";
@@ -172,6 +173,14 @@ await describeWithServers(["mariadb", "mariadb-11.8", "mysql-8.4", "mysql-9"], "
       await connection.query("COMMIT");
       expect(await markOf(key)).toBe(3);
     });
+  });
+
+  test("an old snapshot is reported as a rejection, but not as a lost lock", async () => {
+    const [{ locker, rejections }, connection] = [watchedLocker(), await connect()];
+    await connection.query("START TRANSACTION WITH CONSISTENT SNAPSHOT");
+    await inTransaction({ key: "reported", token: 1 });
+    const error = await settled(checkInMysql(connection, await locker.acquire("reported")));
+    expect([isLockLost(error), rejections]).toMatchObject([false, [{ code: "ROLLED_BACK" }]]);
   });
 
   test("a key's rows keep their stored format", async () => {

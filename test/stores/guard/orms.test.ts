@@ -84,7 +84,7 @@ await describeWithServer("postgres", "a transaction on a guard's tx", () => {
       const outcome = guarded((orm) =>
         orm.transaction((run) => run(pay(1)).then(() => settled(run(pay(1))))),
       );
-      await expect(outcome).rejects.toThrow();
+      await expect(outcome).rejects.toThrow(/Failed query: commit|transaction is aborted/);
       expect(await paid()).toEqual([]);
     });
 
@@ -164,6 +164,15 @@ await describeWithServer("postgres", "a transaction on a guard's tx", () => {
     });
     expect(commands).toEqual(["BEGIN", "INSERT", "COMMIT", "BEGIN", "INSERT", "ROLLBACK"]);
     expect(await paid()).toEqual([1]);
+  });
+
+  test("a rollback for a shutdown is neither a rejection nor a lost lock", async () => {
+    const [{ locker, rejections }, stop] = [watchedLocker(), new AbortController()];
+    let error: unknown;
+    await locker.runAsLeader("stopping", { signal: stop.signal }, async (lease) => {
+      error = await settled(db.transaction(lease, () => stop.abort()));
+    });
+    expect([error, isLockLost(error), rejections]).toMatchObject([{ code: "ROLLED_BACK" }, false, []]);
   });
 
   test("the guard's error doesn't replace one that reports an unknown outcome", async () => {

@@ -50,8 +50,8 @@ export interface LockerEvents {
     readonly outage?: string;
   };
   /**
-   * A guard has rejected a call under a lease of this locker. `code` is that of its error: `STALE_TOKEN` (with
-   * `highest`), `ROLLED_BACK` for a lease that has ended, `GUARD_BLOCKED`, `MARK_CORRUPT` or
+   * A guard has rejected a call under a lease of this locker. `code` is that of its error: `STALE_TOKEN`
+   * (with `highest`), `ROLLED_BACK` for an ended lease or an old snapshot, `GUARD_BLOCKED`, `MARK_CORRUPT` or
    * `DOCUMENT_MISSING`.
    */
   readonly writeRejected: LeaseEvent & { readonly code: RejectionCode; readonly highest?: number };
