@@ -50,8 +50,7 @@ groups:
           severity: warning
         annotations:
           summary: "A guard rejected writes of {{ $labels.job }}: {{ $labels.error_type }}"
-          description: "The `writeRejected` event in the log names the key. If `STALE_TOKEN` keeps coming, no holder can write."
-          runbook_url: "https://github.com/quorum-lock/quorum-lock/blob/main/docs/operating/runbook.md#tokens-are-rejected"
+          description: "The `writeRejected` event in the log names the key. If `STALE_TOKEN` keeps coming, no holder can write: see node_modules/quorum-lock/docs/operating/runbook.md#tokens-are-rejected"
 
       # Locks still work. They may stop working if another backend fails. A brief recovery doesn't restart the timer,
       # because a full memcached still grants the occasional lock.

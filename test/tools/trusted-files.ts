@@ -71,7 +71,11 @@ export const CORE: readonly { readonly files: Files; readonly duty: string }[] =
 
 export const ADAPTERS: Files = { backends: "*" };
 
-export const GUARDS: Files = { guard: "*", "core/errors": "validate", "core/runtime": "leadership" };
+export const GUARDS: Files = {
+  guard: "*",
+  "core/errors": "validate",
+  "core/runtime": "leadership lease-parts",
+};
 
 export const FEATURES: readonly { readonly name: string; readonly files: Files; readonly duty: string }[] = [
   {
