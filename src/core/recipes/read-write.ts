@@ -13,6 +13,7 @@ import {
   type CallbackOptions,
   type ResolvedCallback,
 } from "../options/calls.js";
+import { LEASE_PARTS, partsOf } from "../runtime/lease-parts.js";
 import { blocksItself } from "./nesting.js";
 import { Permits } from "./permits.js";
 import { Readers } from "./reader-slot.js";
@@ -216,7 +217,7 @@ async function enterAsWriter(
 
 /** The part of a lease that a callback sees, under the name that the caller used. */
 function leaseAs(key: string, held: Omit<ReadLease, "key">): ReadLease {
-  return {
+  const lease: ReadLease = {
     key,
     get signal(): AbortSignal {
       return held.signal;
@@ -226,4 +227,5 @@ function leaseAs(key: string, held: Omit<ReadLease, "key">): ReadLease {
     },
     assertHeld: (forMs) => held.assertHeld(forMs),
   };
+  return Object.defineProperty(lease, LEASE_PARTS, { value: partsOf(held) });
 }
