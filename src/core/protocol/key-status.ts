@@ -115,7 +115,9 @@ function ownedBy(locks: readonly Locked[], owner: string): readonly Locked[] {
 
 function tokenOf(held: readonly Locked[], quorum: number): bigint | undefined {
   // A writer raises the token of its plain lock above the fences that it was granted.
-  const candidates = held.map(({ owner, fence, counter }) => (isWriter(owner) ? counter : fence));
+  const candidates = held.map(({ owner, fence, counter }) =>
+    isWriter(owner) ? higherFence(fence, counter) : fence,
+  );
   return candidates.find((token) => held.filter(({ counter }) => counter === token).length >= quorum);
 }
 

@@ -118,6 +118,11 @@ export interface AcquireRequest {
   readonly proposal: bigint;
   /** Joins the wait queue if the key is held. A backend without wake-ups ignores it. */
   readonly ticket?: Ticket | undefined;
+  /**
+   * True for a call with a minimum hold. A backend that only looks for lost data now and then must look
+   * first, because no holder would restore an evicted hold.
+   */
+  readonly isForHold?: boolean | undefined;
 }
 
 /**

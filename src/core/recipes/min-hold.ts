@@ -6,7 +6,7 @@
  * the rest of it, and a release only shortens the lock to that rest. `protocol/hold.ts` has the rules by
  * which a hold survives a data loss.
  */
-import { NoQuorumError, QuarantinedError, type VoteReport } from "../errors/errors.js";
+import { LockHeldError, NoQuorumError, QuarantinedError, type VoteReport } from "../errors/errors.js";
 import { formatMs } from "../errors/format.js";
 import { CHECK_SLOWNESS } from "../errors/remedies.js";
 import type { LockerCore } from "../locker/core.js";
@@ -19,6 +19,7 @@ import { defaultWaitMs } from "../options/locker.js";
 import { isTooLate, type Hold } from "../protocol/hold.js";
 import { isEnough } from "../protocol/quorum.js";
 import { after, elapsedMs } from "../protocol/time.js";
+import { trustedTtlMs } from "../protocol/validity.js";
 
 export interface MinHold {
   readonly leases: readonly HeldLease[];
@@ -112,14 +113,19 @@ async function acquireUnlessHeld(
   let waitedMs = 0;
   let blindMs = 0;
 
-  for (let hasWarned = false; ; hasWarned = true) {
+  for (let hasWarned = false; ;) {
     const askedAt = system.now();
     try {
       return await acquire(keys, options);
     } catch (error) {
-      if (!(error instanceof QuarantinedError || error instanceof NoQuorumError)) throw error;
-      if (!mayVoteWithin(core, error.votes, minHoldMs - waitedMs)) throw error;
-      if (!hasWarned) reporter.warn({ code: "LONG_WAIT", message: `still waiting: ${error.message}`, key });
+      if (error instanceof LockHeldError) {
+        if (waitedMs >= outageWaitMs || !mayBeRivalAttempts(core, error, keys, options.ttlMs)) throw error;
+      } else {
+        if (!(error instanceof QuarantinedError || error instanceof NoQuorumError)) throw error;
+        if (!mayVoteWithin(core, error.votes, minHoldMs - waitedMs)) throw error;
+        if (!hasWarned) reporter.warn({ code: "LONG_WAIT", message: `still waiting: ${error.message}`, key });
+        hasWarned = true;
+      }
 
       const delayMs = Math.min(MAX_RETRY_DELAY_MS, minHoldMs / 4) * (0.5 + system.random() / 2);
       await sleep(system, delayMs, either(closing, options.signal));
@@ -132,6 +138,29 @@ async function acquireUnlessHeld(
       if (blindMs >= outageWaitMs || waitedMs >= longestWaitMs) throw error;
     }
   }
+}
+
+/**
+ * True if the locks in the way are as fresh as those of attempts, and too few to be a winner's. A winner
+ * would have the first key on a quorum.
+ *
+ * Suppose C is too young, so that a winner needs both A and B. Rivals skip when they see this host's attempt.
+ * If this host then skipped for a lock that one of them has yet to release, nobody would run the job.
+ */
+function mayBeRivalAttempts(
+  core: LockerCore,
+  { key, votes }: LockHeldError,
+  keys: readonly string[],
+  ttlMs: number,
+): boolean {
+  const attemptTtlMs = trustedTtlMs(ttlMs, core.clockBounds);
+  // Such a lock can't expire before the next attempt, so a retry never outwaits a hold.
+  const freshMs = Math.min(core.retryWindowMs, attemptTtlMs / 2);
+  const isFresh = ({ vote, remainingMs = 0 }: VoteReport): boolean =>
+    vote === "held" && remainingMs <= attemptTtlMs && remainingMs > attemptTtlMs - freshMs;
+  const isFirstKey = keys.every((each) => each >= key);
+  if (isFirstKey && isEnough(core.quorum, votes, ({ vote }) => vote === "held")) return false;
+  return isEnough(core.quorum, votes, (each) => each.vote === "granted" || isFresh(each));
 }
 
 /** A backend that was too young at the start of a try stays so for that try. */

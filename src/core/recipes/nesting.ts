@@ -27,6 +27,8 @@ export class Nesting {
   readonly #heldKeys: () => ReadonlySet<string>;
   /** The keys whose callbacks may have begun before we followed plain locks. Undefined until we do. */
   #unfollowed: Set<string> | undefined;
+  /** The keys of the last such callback. */
+  #lastUnfollowed: readonly string[] = [];
 
   constructor(heldKeys: () => ReadonlySet<string>) {
     this.#heldKeys = heldKeys;
@@ -38,6 +40,7 @@ export class Nesting {
 
   /** For the callback of a plain lock or a leader. */
   aroundPlain(keys: readonly string[], lease: Pick<Lease, "remainingMs">): ScopeOptions["around"] {
+    if (this.#unfollowed === undefined) this.#lastUnfollowed = keys;
     return this.#unfollowed && ((work) => this.run({ kind: "plain", keys, lease }, work));
   }
 
@@ -72,9 +75,14 @@ export class Nesting {
       call.kind === "plain" && call.keys.includes(name) && call.lease.remainingMs > 0;
     if (this.#find(holdsName) !== undefined) return true;
 
-    // As in `withLock(name, () => locker.readWriteLock(name).withWrite(…))`, the first time that it runs.
-    const mayBeUnfollowed = this.#unfollowed?.has(name) === true && this.#innermost() === undefined;
-    return mayBeUnfollowed && this.#heldKeys().has(name) && isInsideCallback();
+    // As in `withLock(name, () => locker.readWriteLock(name).withWrite(…))`, the first time that it runs. The
+    // stack doesn't tell whose callback we are in, so a writer that may be in another key's just waits.
+    const unfollowed = this.#unfollowed;
+    if (unfollowed?.has(name) !== true || this.#innermost() !== undefined) return false;
+    const held = [...this.#heldKeys()].filter((key) => unfollowed.has(key));
+    return (
+      held.includes(name) && held.every((key) => this.#lastUnfollowed.includes(key)) && isInsideCallback()
+    );
   }
 
   #find(matches: (call: EnclosingCall) => boolean): EnclosingCall | undefined {

@@ -16,6 +16,7 @@ import type { LockerInternals } from "../locker/hold/internals.js";
 import { gather } from "../locker/query/query.js";
 import { acquireFailureOf } from "../locker/report/acquire-failure.js";
 import { whyNoQuorum } from "../locker/status/availability.js";
+import { within } from "../locker/time/interruption.js";
 import { Wait } from "../locker/time/wait.js";
 import type { ResolvedAcquire } from "../options/calls.js";
 import { labelOf, longTtlMark, runIdOf, runSuffix } from "../protocol/owner.js";
@@ -45,7 +46,9 @@ export class RecordedRun {
   readonly #options: ResolvedAcquire;
   readonly #minHoldMs: number;
   readonly #id: string;
+  readonly #ended = new AbortController();
   #record: HeldLease | undefined;
+  #retaking: Promise<void> = Promise.resolve();
   #holdEndsAt: Instant | undefined;
 
   constructor(
@@ -66,6 +69,7 @@ export class RecordedRun {
     const acquire: LockerInternals["acquire"] = (_, options) => this.#acquire(options);
     const held = await acquireWithMinHold({ core, acquire }, this.#keys, this.#options, this.#minHoldMs);
     this.#holdEndsAt = after(core.system.now(), this.#minHoldMs);
+    this.#retakeWhenLost();
     return held;
   }
 
@@ -74,10 +78,14 @@ export class RecordedRun {
    * few backends have confirmed that, so that later tries may take the run for a failure.
    */
   async recordSuccess(): Promise<boolean> {
+    // Give a record that is being retaken the time of one ordinary call.
+    const { core } = this.#internals;
+    await within(core.system, core.retryWindowMs, core.closing, this.#retaking);
+    this.#ended.abort();
     const [record, holdEndsAt] = [this.#record, this.#holdEndsAt];
     if (record === undefined || holdEndsAt === undefined) return false;
 
-    const restMs = Math.ceil(Math.max(0, elapsedMs(record.core.system.now(), holdEndsAt)));
+    const restMs = Math.ceil(Math.max(0, elapsedMs(core.system.now(), holdEndsAt)));
     const { kind } = await confirmEverywhere(record, () => record.extendOnce(restMs + this.#ttlMs));
     record.abandon();
     return kind === "extended";
@@ -85,7 +93,24 @@ export class RecordedRun {
 
   /** Removes the record, unless it is that of a success. */
   async end(): Promise<void> {
+    this.#ended.abort();
+    await this.#retaking;
     await this.#record?.release();
+  }
+
+  /**
+   * The hold's lease can outlast the record's, so a job may survive an outage that its record doesn't. Other
+   * hosts would then report a live run as failed.
+   */
+  #retakeWhenLost(): void {
+    const { signal } = this.#ended;
+    const retake = async (): Promise<void> => {
+      await this.#ensureRecord({ ...this.#options, signal, waitMs: Infinity });
+      this.#retakeWhenLost();
+    };
+    // If that fails too, `recordSuccess` reports it.
+    const onLost = (): void => void (this.#retaking = retake().catch(() => undefined));
+    this.#record?.signal.addEventListener("abort", onLost, { signal });
   }
 
   get #ttlMs(): number {
@@ -111,12 +136,13 @@ export class RecordedRun {
    */
   async #ensureRecord(ofHold: ResolvedAcquire): Promise<void> {
     if (this.#record !== undefined && this.#record.remainingMs > 0) return;
-    await this.end();
+    await this.#record?.release();
 
     const { core, win, hold } = this.#internals;
     const longTtl = longTtlMark(this.#minHoldMs + this.#ttlMs, core.clockBounds.maxValidityMs);
     const options = { ...ofHold, ttlMs: this.#ttlMs, ownerSuffix: longTtl + ofHold.ownerSuffix };
-    this.#record = hold(await win(recordKeyOf(this.#id), options, new Wait(core.system, 0)), options);
+    const wait = new Wait(core.system, options.waitMs);
+    this.#record = hold(await win(recordKeyOf(this.#id), options, wait), options);
   }
 }
 
@@ -135,7 +161,11 @@ export async function findFailedRun(core: LockerCore, heldKey: string): Promise<
   const records = await locksOn(core, recordKeyOf(runId));
   const mayHaveRecord = records.map((record, i) => record !== "free" || !isOwnedBy(holds[i], holder));
   const isRecorded = records.some(isLock) && isEnough(core.quorum, mayHaveRecord, (each) => each);
-  if (isRecorded) return undefined;
+  // Only a success is recorded for longer than a lease. Servers may have loaded snapshots from before it.
+  const hasSucceeded = records.some(
+    (each) => isLock(each) && each.remainingMs > core.clockBounds.maxValidityMs,
+  );
+  if (isRecorded || hasSucceeded) return undefined;
 
   // That may have been another host's failed attempt, which has since given up its votes and its record.
   const isStillHolder = isOwnedBy(mainLockOf(await locksOn(core, heldKey)), holder);

@@ -1,19 +1,28 @@
 /**
  * The locks of a writer: the plain lock of its name, and then all slots.
  *
- * The plain lock comes first, so that a writer never keeps readers out while it waits for a plain holder.
+ * The plain lock comes first, so that a writer doesn't keep readers out while it waits for a plain holder.
+ * But a reader may be waiting for the plain lock, and a plain holder for a slot. So a writer only waits a
+ * short while for its second part. It then gives the first part back, and tries the opposite order.
+ *
  * Only the holder of the gate may hold some slots while it waits for the rest. Otherwise a writer and one of
  * version 0.1.0, which takes no plain lock, could get half of the slots each, and deadlock. The gate also
  * tells readers that a writer is waiting.
  */
 import { AbortedError } from "../errors/errors.js";
 import type { HeldLease } from "../locker/hold/held-lease.js";
+import { acquireFailureOf } from "../locker/report/acquire-failure.js";
 import { linkSignals } from "../locker/time/interruption.js";
 import type { Wait } from "../locker/time/wait.js";
 import type { ResolvedAcquire } from "../options/calls.js";
 import { writerSuffix } from "../protocol/owner.js";
 import type { Permits } from "./permits.js";
 import { awaitLastReleases, awaitReleases, partsExpiredError } from "./recipe.js";
+
+/** How long a writer first waits for its second part. This doubles, so that it gets its turn in the end. */
+const PATIENCE_MS = 1_000;
+
+type Leases = readonly HeldLease[];
 
 /**
  * Resolves to the plain lock's lease, followed by the slots'. If the caller has `borrowed` the plain lock, it
@@ -23,11 +32,13 @@ export function acquireAsWriter(
   slots: Permits,
   given: ResolvedAcquire,
   { wait, borrowed }: { readonly wait: Wait; readonly borrowed: boolean },
-): Promise<readonly HeldLease[]> {
+): Promise<Leases> {
   const options = { ...given, ownerSuffix: writerSuffix(given.ownerSuffix) };
-  const take = async (): Promise<readonly HeldLease[]> => {
+  const take = async (): Promise<Leases> => {
     for (let attempts = 1; ; attempts++) {
-      const leases = await (borrowed ? takeSlots(slots, options, wait) : takeAll(slots, options, wait));
+      const leases = await (borrowed
+        ? takeSlots(slots, options, wait)
+        : takeAll(slots, options, { wait, attempts }));
       if (leases !== undefined) return leases;
       if (attempts > 1 && wait.leftMs() === 0) throw partsExpiredError(slots.name, attempts, wait);
     }
@@ -36,36 +47,43 @@ export function acquireAsWriter(
   return slots.asGroup(options, wait, take, borrowed ? undefined : ([plain]) => plain as HeldLease);
 }
 
-/** Resolves to undefined if one of the locks was lost meanwhile. */
+/** Resolves to undefined if the second part took too long, or if one of the locks was lost meanwhile. */
 async function takeAll(
   slots: Permits,
   options: ResolvedAcquire,
-  wait: Wait,
-): Promise<readonly HeldLease[] | undefined> {
+  { wait, attempts }: { readonly wait: Wait; readonly attempts: number },
+): Promise<Leases | undefined> {
   const { core, win, hold } = slots.context;
-  const plain = hold(await win(slots.name, options, wait), options);
-  const taken = await takeSlots(slots, options, wait).catch(async (error: unknown) => {
-    await awaitLastReleases(core, options, { releases: [plain.release()], error });
+  const takePlain = async (step: Wait): Promise<Leases> => [
+    hold(await win(slots.name, options, step), options),
+  ];
+  const takeGroup = (step: Wait): Promise<Leases | undefined> => takeSlots(slots, options, step);
+  const isPlainFirst = attempts % 2 === 1;
+
+  const first = await (isPlainFirst ? takePlain : takeGroup)(wait);
+  if (first === undefined) return undefined;
+  const patienceMs = PATIENCE_MS * 2 ** (attempts - 1);
+  // Near the end of the wait, there is no time for the opposite order.
+  const step = 1.5 * patienceMs < wait.leftMs() ? wait.forStep(patienceMs) : wait;
+  const second = await (isPlainFirst ? takeGroup : takePlain)(step).catch(async (error: unknown) => {
+    if (step !== wait && acquireFailureOf(error) !== undefined) return undefined;
+    await awaitLastReleases(core, options, { releases: releaseAll(first), error });
     throw error;
   });
 
-  const leases = [plain, ...(taken ?? [])];
-  if (taken === undefined || plain.remainingMs === 0) {
+  const leases = isPlainFirst ? [...first, ...(second ?? [])] : [...(second ?? []), ...first];
+  if (second === undefined || first.some(({ remainingMs }) => remainingMs === 0)) {
     await awaitReleases(core, options, releaseAll(leases));
     return undefined;
   }
 
   // The plain lock's token exceeds those of all earlier plain holders. But a writer of version 0.1.0 uses the
   // highest token of its slots, and may have had its turn while we waited.
-  plain.token = Math.max(...leases.map(({ token }) => token));
+  (leases[0] as HeldLease).token = Math.max(...leases.map(({ token }) => token));
   return leases;
 }
 
-function takeSlots(
-  slots: Permits,
-  options: ResolvedAcquire,
-  wait: Wait,
-): Promise<readonly HeldLease[] | undefined> {
+function takeSlots(slots: Permits, options: ResolvedAcquire, wait: Wait): Promise<Leases | undefined> {
   return slots.behindGate({ ...options, callKind: "internal" }, wait, (gate) =>
     allOrNone(slots, options, wait, gate),
   );
@@ -77,7 +95,7 @@ async function allOrNone(
   options: ResolvedAcquire,
   wait: Wait,
   gate: HeldLease,
-): Promise<readonly HeldLease[] | undefined> {
+): Promise<Leases | undefined> {
   const { core, win, hold } = slots.context;
   const all = linkSignals(options.signal, gate.signal);
   const wanted = { ...options, signal: all.signal };
@@ -110,6 +128,6 @@ async function allOrNone(
   return undefined;
 }
 
-function releaseAll(leases: readonly HeldLease[]): readonly Promise<unknown>[] {
+function releaseAll(leases: Leases): readonly Promise<unknown>[] {
   return leases.map((lease) => lease.release());
 }

@@ -51,6 +51,18 @@ await describeWithServers(
       expect((await secondHalf.status()).identity).not.toEqual(identity);
     });
 
+    test.concurrent("notices an eviction at once for a minimum hold", async ({ server, client, session }) => {
+      const redisServer = await server({ server: serverName, aclLines });
+      const opened = session(redis(client(redisServer)), { quarantineMs: 60_000 });
+      await putInService(opened);
+      await grant(opened, "k", { ttlMs: 60_000 });
+      await redisServer.cli("CONFIG", "SET", "maxmemory-policy", "volatile-lru");
+      for (const bytes of ["1", "0"]) await redisServer.cli("CONFIG", "SET", "maxmemory", bytes);
+
+      const request = { key: "k", owner: BOB, ttlMs: 1_000, proposal: proposal(), isForHold: true };
+      expect((await opened.acquire(request)).kind).toBe("quarantined");
+    });
+
     test.concurrent("is quarantined after a restart with its data, also for a session that inspected a key first", async ({
       server,
       inService,

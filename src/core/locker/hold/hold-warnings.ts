@@ -42,7 +42,7 @@ export class HoldWarnings {
     const remedy = this.#keepAlive
       ? "Release it, or pass keepAlive: true if that is intended"
       : "Release it, or call lease.detach() to leave the lock in place";
-    const message = `this process has nothing left to do, but can't exit because it still holds lock ${formatValue(key)}. ${remedy}`;
+    const message = `this process seems to have nothing left to do, but can't exit because it still holds lock ${formatValue(key)}. ${remedy}`;
     this.#reporter.warnOnce({ code: "LONG_HOLD", message, key });
   }
 

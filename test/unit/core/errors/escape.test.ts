@@ -34,7 +34,7 @@ test("a server's text is escaped", () => {
   expect(detail).toBe(ESCAPED);
 });
 
-test("errors and log messages escape a key, and their fields keep it", async () => {
+test("messages and log lines escape a key, and an error's field keeps it", async () => {
   const lines: (readonly [fields: object, message: string])[] = [];
   const note = (fields: object, message: string): void => void lines.push([fields, message]);
   const logger: Logger = { debug: note, info: note, warn: note, error: note };
@@ -47,7 +47,7 @@ test("errors and log messages escape a key, and their fields keep it", async () 
   await stage.wait(locker.admin.forceRelease(ODD));
   expect((await stage.error(lease.extend())).message).toContain(ESCAPED);
   expect(lines).toContainEqual([
-    expect.objectContaining({ key: ODD }),
+    expect.objectContaining({ key: ESCAPED }),
     `lease lost on "${ESCAPED}": revoked`,
   ]);
 });

@@ -193,6 +193,38 @@ test("withLock only waits for a hold if it is told to", async () => {
   expect(await stage.lasting(throttled())).toBeGreaterThan(4_900);
 });
 
+describe("a rival's attempt that has yet to be released", () => {
+  const HOLD = { minHoldMs: 600_000 };
+  const ATTEMPT = { owner: "0".repeat(32), ttlMs: 60_000, proposal: 1n };
+
+  /** The third server is too young for the hold, and `on` have the attempt's lock. */
+  async function blockedOn(key: string, on: readonly number[]) {
+    const world = await startedStage();
+    const { stage, locker } = world;
+    stage.memoryBackends[2]?.restart("lost");
+    await stage.wait(locker.withLock("other", noWork));
+    await stage.time.advance(120_000);
+    for (const i of on) await stage.wait(stage.session(i).acquire({ key, ...ATTEMPT }));
+    return world;
+  }
+
+  test.each([
+    ["on one of the two servers that count", ["k"], [1]],
+    ["on a later key", ["j", "k"], [0, 1, 2]],
+  ])("causes no skip if it is %s", async (_, keys, on) => {
+    const { stage, locker } = await blockedOn("k", on);
+    for (const i of on) void stage.time.sleep(3_000).then(() => stage.session(i).release("k", ATTEMPT.owner));
+    expect(await stage.wait(locker.tryWithLock(keys, HOLD, () => "ran"))).toEqual({ result: "ran" });
+  });
+
+  test("causes a skip long before it expires, if it stays", async () => {
+    const { stage, locker } = await blockedOn("k", [1]);
+    const call = locker.tryWithLock("k", HOLD, () => expect.fail("it ran"));
+    expect(await stage.lasting(call)).toBeLessThan(6_000);
+    expect(await call).toBeUndefined();
+  });
+});
+
 describe("a skip", () => {
   const HOLD = { minHoldMs: 300_000 };
 

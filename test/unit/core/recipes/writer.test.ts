@@ -60,6 +60,7 @@ test.each<[string, (locker: Locker) => Promise<unknown>]>([
   ["tryWithLock", (locker) => locker.tryWithLock("k", noWork)],
   ["acquire", (locker) => locker.acquire("k")],
   ["tryAcquire", (locker) => locker.tryAcquire("k")],
+  ["runAsLeader", (locker) => locker.runAsLeader("k", noWork)],
 ])("%s inside a writer fails at once", async (_, inner) => {
   const { stage, locker } = await startedStage();
   const nested = write(locker, () => inner(locker));
@@ -123,6 +124,54 @@ test("a writer that waits for a plain holder lets readers in", async () => {
   (await startedClient(stage)).locker.readWriteLock("k").withWrite(noWork).catch(noWork);
   await stage.time.advance(100);
   expect(await stage.wait(locker.readWriteLock("k").withRead({ waitMs: 0 }, () => "read"))).toBe("read");
+});
+
+test.each<[string, (locker: Locker, between: () => Promise<void>) => Promise<unknown>]>([
+  [
+    "a reader takes the plain lock",
+    (locker, between) =>
+      locker.readWriteLock("k").withRead(() => between().then(() => locker.withLock("k", noWork))),
+  ],
+  [
+    "a plain holder reads",
+    (locker, between) =>
+      locker.withLock("k", () => between().then(() => locker.readWriteLock("k").withRead(noWork))),
+  ],
+])("a waiting writer causes no deadlock if %s", async (_, nested) => {
+  for (const afterMs of [200, 1_500, 4_000]) {
+    const { stage, locker } = await startedStage();
+    const other = (await startedClient(stage)).locker.readWriteLock("k");
+    const writing = stage.time.sleep(100).then(() => other.withWrite({ waitMs: 40_000 }, noWork));
+    const both = Promise.all([nested(locker, () => stage.time.sleep(afterMs)), writing]);
+    expect(await stage.lasting(both)).toBeLessThan(afterMs + 1_500);
+    await both;
+  }
+});
+
+test("a writer gets its turn among slow readers and slow plain holders", async () => {
+  const { stage, locker } = await startedStage();
+  let isDone = false;
+  const slowWork = (): Promise<void> => stage.time.sleep(2_500);
+  const options = { waitMs: 60_000 };
+  const running = [0, 1, 2, 3].map(async (i) => {
+    const other = stage.client().locker;
+    await stage.time.sleep(600 * i);
+    for (let round = 0; round < 100 && !isDone; round++)
+      await (i % 2 === 0
+        ? other.readWriteLock("k").withRead(options, slowWork)
+        : other.withLock("k", options, slowWork));
+  });
+  await stage.time.advance(3_000);
+  await stage.wait(locker.readWriteLock("k").withWrite({ waitMs: 40_000 }, () => (isDone = true)));
+  await stage.wait(Promise.all(running));
+});
+
+test("a locker's first writer waits if it is only inside the lock of another key", async () => {
+  const { stage, locker } = await startedStage();
+  const holding = locker.withLock("k", () => stage.time.sleep(500));
+  await stage.time.advance(100);
+  const writing = locker.withLock("other", () => write(locker, () => "written"));
+  expect(await stage.wait(Promise.all([holding, writing]))).toEqual([undefined, "written"]);
 });
 
 // Tokens follow the clock, so only a raised counter shows whether one key's token reaches the other.
