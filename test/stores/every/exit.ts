@@ -69,6 +69,16 @@ export function itLetsScriptsExit(store: StoreOfKind): void {
     const isLocked = await watchLock(server.url, { after, session });
     expect(await isLocked()).toBe(false);
   });
+
+  // The warning takes seconds, and doesn't depend on the store.
+  if (store.kind !== "redis") return;
+  test("a script that only a forgotten lease keeps alive names that lock", async ({ after }) => {
+    const server = await start(store);
+    after(() => server.stop());
+    await initServers([server.url]);
+    const scenario = "a forgotten lease, which is released once a warning names it";
+    await expectExit({ scenario, client: store.kind, urls: [server.url] }, after);
+  });
 }
 
 /** Two SQLite files, which make a quorum without the server under test. */

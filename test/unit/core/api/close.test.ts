@@ -96,6 +96,18 @@ describe("close()", () => {
     expect([isKeptAlive(), (await stage.owners("key")).filter(Boolean).length]).toEqual([false, 2]);
   });
 
+  test("makes a running callback's assertHeld throw, although its lease goes on", async () => {
+    const { stage, locker } = await startedStage();
+    let remainingMs = 0;
+    const call = locker.withLock("key", async (lease) => {
+      await locker.close();
+      ({ remainingMs } = lease);
+      lease.assertHeld();
+    });
+    expect(await stage.error(call)).toMatchObject({ code: "LEASE_LOST", reason: "closed", returned: false });
+    expect(remainingMs).toBeGreaterThan(0);
+  });
+
   test("starts no further callback under a lease that it keeps for a running one", async () => {
     const { stage, locker } = await startedStage();
     const reentrant = { reentrant: true };
