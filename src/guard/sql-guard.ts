@@ -23,9 +23,9 @@ export interface SqlGuard<Tx> {
    * **Only statements on `tx` are protected,** and guards don't nest, so pass `tx` to your helpers. If the
    * callback, or work that it starts, calls any SQL guard before the callback has succeeded, that call fails,
    * and this transaction rolls back. The same goes for a statement that outlasts the callback, or that would
-   * end the transaction, such as a lone COMMIT or MySQL's DDL. Savepoints work, and on PostgreSQL so does
-   * an ORM's own transaction. Don't hide a commit in a procedure
-   * or a list of statements: that can only be noticed afterwards.
+   * end the transaction, such as a COMMIT or MySQL's DDL, also within a list of statements. Savepoints work,
+   * and on PostgreSQL so does an ORM's own transaction. A commit in one of MySQL's procedures can only be
+   * noticed afterwards.
    *
    * **It rolls back if the lease ends or its signal aborts,** because the callback may have stopped halfway.
    * A plain `{ key, token }` is only checked for its token, so use that to record work that has already

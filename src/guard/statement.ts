@@ -1,4 +1,4 @@
-/** Reads the arguments of a driver's `query`, without parsing any SQL beyond its first words. */
+/** Reads the arguments of a driver's `query`, without parsing any statement beyond its first words. */
 
 const LEADING_COMMENTS = /^(?:[\s;]|\/\*.*?\*\/|(?:--|#)[^\n]*)*/s;
 const COMMENT = /\/\*.*?\*\/|(?:--|#)[^\n]*/gs;

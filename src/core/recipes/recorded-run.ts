@@ -110,7 +110,8 @@ export class RecordedRun {
     };
     // If that fails too, `recordSuccess` reports it.
     const onLost = (): void => void (this.#retaking = retake().catch(() => undefined));
-    this.#record?.signal.addEventListener("abort", onLost, { signal });
+    if (this.#record?.signal.aborted === true) onLost();
+    else this.#record?.signal.addEventListener("abort", onLost, { signal });
   }
 
   get #ttlMs(): number {
