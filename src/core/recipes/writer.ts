@@ -83,21 +83,38 @@ async function takeAll(
   return leases;
 }
 
-function takeSlots(slots: Permits, options: ResolvedAcquire, wait: Wait): Promise<Leases | undefined> {
-  return slots.behindGate({ ...options, callKind: "internal" }, wait, (gate) =>
-    allOrNone(slots, options, wait, gate),
-  );
+/** The gate is usually free, so this first asks for the gate and the slots in the same round trip. */
+async function takeSlots(slots: Permits, options: ResolvedAcquire, wait: Wait): Promise<Leases | undefined> {
+  const { core } = slots.context;
+  const ofGate = { ...options, callKind: "internal" } as const;
+  const noGate = new AbortController();
+  const withGate = slots.behindGate(ofGate, wait.forStep(0), (gate): Promise<Leases | undefined> => {
+    gate.abortOnLoss(noGate);
+    return taking;
+  });
+  const taking = allOrNone(slots, options, wait, noGate.signal);
+  // It is awaited below, whatever becomes of the gate.
+  taking.catch(() => undefined);
+
+  try {
+    return await withGate;
+  } catch (error) {
+    noGate.abort();
+    await awaitLastReleases(core, options, { releases: releaseAll((await taking) ?? []), error });
+    if (acquireFailureOf(error) === undefined || wait.leftMs() === 0) throw error;
+  }
+  return slots.behindGate(ofGate, wait, (gate) => allOrNone(slots, options, wait, gate.signal));
 }
 
-/** Resolves to undefined when the gate or one of the slots was lost during the wait. */
+/** Resolves to undefined if `noGate` has aborted, or one of the slots was lost during the wait. */
 async function allOrNone(
   slots: Permits,
   options: ResolvedAcquire,
   wait: Wait,
-  gate: HeldLease,
+  noGate: AbortSignal,
 ): Promise<Leases | undefined> {
   const { core, win, hold } = slots.context;
-  const all = linkSignals(options.signal, gate.signal);
+  const all = linkSignals(options.signal, noGate);
   const wanted = { ...options, signal: all.signal };
   const leases: HeldLease[] = [];
   let failure: unknown;
@@ -117,7 +134,7 @@ async function allOrNone(
   all.stop();
   if (failure === undefined && leases.every(({ remainingMs }) => remainingMs > 0)) return leases;
 
-  const releases = releaseAll([...leases, gate]);
+  const releases = releaseAll(leases);
   const isLost =
     failure === undefined || (failure instanceof AbortedError && options.signal?.aborted !== true);
   if (!isLost) {
