@@ -67,7 +67,7 @@ await describeWithServer("redis-7", "leaks", (server) => {
     await run.exited;
   });
 
-  test("a key is escaped in every output, and JSON parses back to it", async ({ cli }) => {
+  test("a key is escaped in every output, and --json parses back to it", async ({ cli }) => {
     await hold(cli, ODD);
     const outputOf = async (...args: readonly string[]) => {
       const run = cli(args);
@@ -93,7 +93,8 @@ await describeWithServer("redis-7", "leaks", (server) => {
       "--",
       "true",
     );
-    expect(refused.log()).toContainEqual(expect.objectContaining({ key: ODD }));
+    const key = String.raw`a\u001b[2J\u007f\u009b\u202e\u2066\u2028z`;
+    expect(refused.log()).toContainEqual(expect.objectContaining({ key }));
   });
 
   test("a terminal gets our colours, but not the codes in a backend's name", async () => {

@@ -47,7 +47,7 @@ await describeWithServer("redis-7", "inspect and list", (server) => {
       }),
     );
     expect(texts[0]).toMatch(
-      /^orphaned is an orphan: owner \S+ has it on only 1 of 3 backends \(2 needed\)\. It is left over from a crashed process or a failed attempt, and expires in \S+s a free b orphaned, owner .* c free/,
+      /^orphaned is an orphan: owner \S+ has it on only 1 of 3 backends \(2 needed\)\. It is left over from a crashed process, a failed attempt or a minimum hold, and expires in \S+s a free b orphaned, owner .* c free/,
     );
     expect(texts[1]).toMatch(
       /^torn is contended: the votes are split, and no owner has the 2 needed; .* a contended,/,
