@@ -13,6 +13,7 @@ import type { LockerCore } from "../locker/core.js";
 import { confirmEverywhere } from "../locker/hold/detached-lock.js";
 import type { HeldLease } from "../locker/hold/held-lease.js";
 import type { LockerInternals } from "../locker/hold/internals.js";
+import { lossOf } from "../locker/hold/run-under.js";
 import { either, sleep, throwIfInterrupted, within } from "../locker/time/interruption.js";
 import type { ResolvedAcquire } from "../options/calls.js";
 import { defaultWaitMs } from "../options/locker.js";
@@ -70,12 +71,15 @@ export async function acquireWithMinHold(
     Promise.all(leases.map(copyToAll)),
   );
   const now = core.system.nowIncludingSuspend();
-  if (options.signal?.aborted === true || isTooLate(hold, now)) {
+  const loss = leases.map((lease) => lossOf(lease)).find((each) => each !== undefined);
+  if (options.signal?.aborted === true || loss !== undefined || isTooLate(hold, now)) {
     // The work hasn't started, so the hold would only make the other hosts skip it.
     for (const lease of leases) lease.keepLockUntil(undefined);
     await Promise.all(leases.map((lease) => lease.releaseInBatch()));
     throwIfInterrupted(core.closing, key, options.signal);
-    throw tooLateError(key, hold, elapsedMs(startedAt, now));
+    throw isTooLate(hold, now) || loss === undefined
+      ? tooLateError(key, hold, elapsedMs(startedAt, now))
+      : loss;
   }
   return { leases, release: () => Promise.all(leases.map(release)) };
 }

@@ -136,6 +136,16 @@ test("a call that is aborted before its callback starts leaves no hold", async (
   expect(await isHeldAt(5_000)).toBe(false);
 });
 
+test("a call whose lease expires before its callback starts leaves no hold", async () => {
+  const { stage, locker, links, process, isHeldAt } = await setUp();
+  links[2]?.setDelay({ toMs: [300, 300], backMs: [300, 300] });
+  const call = locker.tryWithLock("k", { minHoldMs: 600_000 }, () => expect.fail("it ran"));
+  await stage.time.advance(200);
+  process.stall(40_000);
+  expect(await stage.error(call)).toMatchObject({ code: "LEASE_LOST" });
+  expect(await isHeldAt(45_000)).toBe(false);
+});
+
 /**
  * The servers restarted so long ago that they can't have lost a hold, but their quarantine is yet to start.
  */
