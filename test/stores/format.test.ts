@@ -18,6 +18,8 @@ import { chosenStores, describeStore, start, type After, type StoreOfKind } from
 const SETTINGS = { ...DEPLOYMENT, maxValidityMs: 30_000, quarantineMs: 33_000, tokenRetentionMs: HOUR_MS };
 const OWNER = "5ec2e7~3600000:web-1";
 const MARK = { key: "held", token: 42 };
+/** What earlier releases have written, by kind of store. */
+const OLDER_SAMPLES: Readonly<Record<string, readonly string[]>> = { mysql: ["mysql-0.1"] };
 
 function itKeepsItsFormat(store: StoreOfKind): void {
   test("writes exactly what its sample shows", async ({ after }) => {
@@ -36,22 +38,25 @@ function itKeepsItsFormat(store: StoreOfKind): void {
     expect(mask(await raw.dump())).toEqual(sample);
   });
 
-  test("honors the lock, the counter and the mark in its sample", async ({ after, locker }) => {
-    const { sample, raw, backend, session, counter, fill } = await setUp(store, after);
-    await raw.load(fill(sample));
-    const client = locker({ backends: [backend] });
+  test.for([store.kind, ...(OLDER_SAMPLES[store.kind] ?? [])])(
+    "honors the lock, the counter and the mark in the sample %s",
+    async (name, { after, locker }) => {
+      const { sample, raw, backend, session, counter, fill } = await setUp(store, after, name);
+      await raw.load(fill(sample));
+      const client = locker({ backends: [backend] });
 
-    expect(await session.peek()).toMatchObject({ kind: "in-service" });
-    expect(await client.withLock("counted", ({ token }) => token)).toBe(counter + 1);
+      expect(await session.peek()).toMatchObject({ kind: "in-service" });
+      expect(await client.withLock("counted", ({ token }) => token)).toBe(counter + 1);
 
-    expect(await acquire(session, "held")).toMatchObject({ kind: "held" });
-    const { lock } = await session.inspect("held");
-    expect(Math.round(Number(lock?.remainingMs) / HOUR_MS)).toBe(1);
-    expect(await session.release("held", OWNER)).toBe("released");
+      expect(await acquire(session, "held")).toMatchObject({ kind: "held" });
+      const { lock } = await session.inspect("held");
+      expect(Math.round(Number(lock?.remainingMs) / HOUR_MS)).toBe(1);
+      expect(await session.release("held", OWNER)).toBe("released");
 
-    if (raw.guard === undefined) return;
-    await expect(raw.guard.pass({ ...MARK, token: 41 })).rejects.toMatchObject({ code: "STALE_TOKEN" });
-  });
+      if (raw.guard === undefined) return;
+      await expect(raw.guard.pass({ ...MARK, token: 41 })).rejects.toMatchObject({ code: "STALE_TOKEN" });
+    },
+  );
 
   test("changes nothing on a server whose metadata record only a newer version can read", async ({
     after,
@@ -75,7 +80,7 @@ function itKeepsItsFormat(store: StoreOfKind): void {
 /**
  * An empty server, and a backend with the default options, because the default names are part of the format.
  */
-async function setUp(store: StoreOfKind, after: After) {
+async function setUp(store: StoreOfKind, after: After, sampleName: string = store.kind) {
   const server = await start(store);
   after(() => server.stop());
   const { openRaw } = (await import(`./format/${store.kind}.ts`)) as { readonly openRaw: OpenRaw };
@@ -87,7 +92,7 @@ async function setUp(store: StoreOfKind, after: After) {
   const session = openSession(backend, { ...SETTINGS, list }, { newId: () => "c0ffee" });
   after(() => session.close());
 
-  const file = await readFile(new URL(`./format/${store.kind}.yaml`, import.meta.url), "utf8");
+  const file = await readFile(new URL(`./format/${sampleName}.yaml`, import.meta.url), "utf8");
   const { data: sample, ...parsed } = parse(file) as { readonly address: string; readonly data: Data };
   const address = parsed.address.replace("<port>", String(server.port)).replace("<dir>", server.dir);
 
