@@ -42,7 +42,7 @@ CountVote(a, s) ==
   /\ \E g \in grants : g[1] = a /\ g[2] = s /\ got' = [got EXCEPT ![a][s] = g[3]]
   /\ UNCHANGED <<record, grants, raised, token, before>>
 
-\* src/core/store/session.ts acquire
+\* src/core/session/session.ts acquire
 Acquire(a, s) ==
   /\ \E proposal \in IF "proposals" \in Happens THEN 0..MaxFence ELSE {0} :
        LET step == AcquireKey(record[s], a, 1, proposal) IN

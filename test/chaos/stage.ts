@@ -1,5 +1,5 @@
 /** The setup for one phase: backends, client processes, and a proxy between each client and each backend. */
-import { openSession } from "../../src/core/store/session.js";
+import { openSession } from "../../src/core/session/session.js";
 import type { BackendSession } from "../../src/core/store/backend.js";
 import type { Faketime } from "../../scripts/servers/faketime.mjs";
 import type * as Options from "../../src/core/options/locker.js";

@@ -10,7 +10,7 @@ import { nameWithoutKind } from "../../src/core/errors/backend-name.js";
 import { resolveList } from "../../src/core/options/list.js";
 import { listOf, stampOf } from "../../src/core/protocol/stamp.js";
 import { withServer } from "../../src/core/store/address.js";
-import { openSession } from "../../src/core/store/session.js";
+import { openSession } from "../../src/core/session/session.js";
 import { acquire, DEPLOYMENT, eventually, expectFault, grant, test } from "../tools/kit.js";
 import { HOUR_MS, mapTexts, placeholdersOf, type Data, type OpenRaw } from "./every/sample.js";
 import { chosenStores, describeStore, start, type After, type StoreOfKind } from "./every/store.js";

@@ -2,7 +2,7 @@
  * Shared by tests of real servers: servers, clients and lockers that are closed after the test, and short
  * forms.
  */
-import { openSession } from "../../src/core/store/session.js";
+import { openSession } from "../../src/core/session/session.js";
 import { inspect } from "node:util";
 import { Redis, type RedisOptions as IoredisOptions } from "ioredis";
 import { afterAll, beforeAll, expect, test as plainTest } from "vitest";

@@ -28,8 +28,9 @@ export const CORE: readonly { readonly files: Files; readonly duty: string }[] =
   },
   {
     files: {
-      "core/store":
-        "store backend replies address session session-metadata metadata-reader records record-text next-or-rewrite held-locks batches lane batcher counted-batch",
+      "core/store": "store backend replies address records record-text counted-batch",
+      "core/session": "*",
+      "core/batching": "lane batcher",
     },
     duty: "Make every vote a durable compare-and-swap, conditional on the metadata record.",
   },
@@ -60,7 +61,7 @@ export const CORE: readonly { readonly files: Files; readonly duty: string }[] =
     duty: "Never revive a lease, abort its signal in time, and release it only after the callback has returned.",
   },
   {
-    files: { "core/locker/time": "system drain interruption", "core/runtime": "real-time" },
+    files: { "core/locker/time": "system interruption", "core/locker": "drain", "core/runtime": "real-time" },
     duty: "Count a suspend as elapsed time, make owners random, and pass a loss on to the callback.",
   },
   {
@@ -92,8 +93,7 @@ export const FEATURES: readonly { readonly name: string; readonly files: Files; 
     files: {
       "core/recipes": "*",
       "core/protocol": "hold",
-      "core/locker/wait": "local-queue",
-      "core/locker/time": "wait",
+      "core/locker/wait": "local-queue wait",
       "core/locker/hold": "detached-lock",
       "core/runtime": "async-context",
     },
@@ -136,7 +136,8 @@ export const UNTRUSTED: readonly { readonly name: string; readonly files: Files;
         "core/locker/time": "*",
         "core/locker/vote": "straggler-wait",
         "core/locker/query": "await-connections stored-settings",
-        "core/protocol": "backoff renewal-delay key-queue",
+        "core/protocol": "key-queue",
+        "core/tuning": "*",
       },
       worst:
         "Refuse a free key, or start or give up a request at the wrong time. The verdicts check the clock themselves.",
@@ -144,9 +145,10 @@ export const UNTRUSTED: readonly { readonly name: string; readonly files: Files;
     {
       name: "hedging, health and load shedding",
       files: {
-        "core/locker/vote": "fan-out orphan-check",
-        "core/locker/endpoint": "hedging health circuit-breaker lag-watch shed-writes",
-        "core/store": "limiter event-loop connectivity",
+        "core/locker/vote": "fan-out hedging orphan-check",
+        "core/locker/endpoint": "health lag-watch pace",
+        "core/batching": "limiter event-loop",
+        "core/store": "connectivity",
       },
       worst:
         "Delay or drop requests. That only matters for a wrong list, or a data loss that no quarantine follows.",

@@ -3,7 +3,7 @@ import type { ResolvedOptions } from "../options/locker.js";
 import type { System } from "../protocol/time.js";
 import type { ClockBounds } from "../protocol/validity.js";
 import type { Reporter } from "./report/reporter.js";
-import type { Drain } from "./time/drain.js";
+import type { Drain } from "./drain.js";
 import type { InterruptionSource } from "./time/interruption.js";
 
 export interface LockerParts {

@@ -1,7 +1,7 @@
 /**
  * How each operation changes the record of one key on one backend.
  *
- * `store/session.ts` applies these functions between a read and a compare-and-swap. A store with a fast path,
+ * `session/session.ts` applies these functions between a read and a compare-and-swap. A store with a fast path,
  * such as a Lua script or a single SQL statement, repeats the rules in its own language. The conformance
  * suite checks both.
  *

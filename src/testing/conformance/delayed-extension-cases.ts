@@ -7,7 +7,7 @@
  */
 import { BackendError } from "../../core/errors/errors.js";
 import type { Backend, BackendSession } from "../../core/store/backend.js";
-import { openSession } from "../../core/store/session.js";
+import { openSession } from "../../core/session/session.js";
 import type { ConformanceCase, ConformanceContext } from "./case.js";
 import { check } from "./check.js";
 import { ALICE, casesOnStage, stageWith } from "./stage.js";

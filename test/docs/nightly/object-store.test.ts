@@ -1,7 +1,7 @@
 /** The example adapter: the conformance list, and a quorum of it. */
 import { describe, expect, test } from "vitest";
 import { listOf, stampOf } from "../../../src/core/protocol/stamp.js";
-import { openSession } from "../../../src/core/store/session.js";
+import { openSession } from "../../../src/core/session/session.js";
 import { createLocker } from "../../../src/core/api/create-locker.js";
 import { objectStore } from "../../../examples/backends/object-store.js";
 import { itConforms } from "../../stores/every/conformance.js";

@@ -6,7 +6,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
-import { openSession } from "../../../src/core/store/session.js";
+import { openSession } from "../../../src/core/session/session.js";
 import { createLocker, type Lease, type LeaseLostError } from "../../../src/index.js";
 import { memoryGuard } from "../../../src/guard/memory.js";
 import type { LockerEvents, QuorumLockError } from "../../../src/index.js";

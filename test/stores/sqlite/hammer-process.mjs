@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { closeSync, openSync, unlinkSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import Database from "libsql";
-import { openSession } from "../../../dist/core/store/session.js";
+import { openSession } from "../../../dist/core/session/session.js";
 import { sqlite } from "../../../dist/backends/sqlite.js";
 
 const [, , path, forMs, synchronous] = process.argv;

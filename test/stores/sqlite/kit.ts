@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import Database from "libsql";
 import type { BackendSession, Deployment } from "../../../src/core/store/backend.js";
-import { openSession } from "../../../src/core/store/session.js";
+import { openSession } from "../../../src/core/session/session.js";
 import { fileOf } from "../../../src/backends/sqlite/client.js";
 import { thisHost, type Host } from "../../../src/backends/sqlite/host.js";
 import { createSqliteStore } from "../../../src/backends/sqlite/store.js";

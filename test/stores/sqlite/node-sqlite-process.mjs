@@ -1,7 +1,7 @@
 // Uses the backend with node:sqlite and prints the result as JSON. The Node of the test runner may lack
 // node:sqlite.
 import { DatabaseSync } from "node:sqlite";
-import { openSession } from "../../../dist/core/store/session.js";
+import { openSession } from "../../../dist/core/session/session.js";
 import { sqlite } from "../../../dist/backends/sqlite.js";
 import { createLocker } from "../../../dist/index.js";
 

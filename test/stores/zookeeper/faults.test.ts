@@ -2,7 +2,7 @@
  * Faults between a locker and a real ZooKeeper. Each gives a coded error in time that names backend and
  * cause.
  */
-import { openSession } from "../../../src/core/store/session.js";
+import { openSession } from "../../../src/core/session/session.js";
 import { createServer, type AddressInfo, type Server } from "node:net";
 import { expect } from "vitest";
 import { zookeeper } from "../../../src/backends/zookeeper.js";

@@ -7,7 +7,7 @@ import { memory } from "../../../src/backends/memory.js";
 import { EMPTY_RECORD, type LockRecord } from "../../../src/core/protocol/lock-record.js";
 import type { Store } from "../../../src/core/store/store.js";
 import { readKey, swapKey } from "../../../src/testing/conformance/one-record.js";
-import { openSession } from "../../../src/core/store/session.js";
+import { openSession } from "../../../src/core/session/session.js";
 import { ALICE, deploymentOf, grant, putInService } from "../../tools/kit.js";
 
 const READ = { mayLockForMs: undefined };

@@ -5,7 +5,7 @@
 import { InvalidOptionError } from "../../errors/errors.js";
 import type { ResolvedAcquire } from "../../options/calls.js";
 import type { LockerCore } from "../core.js";
-import type { Wait } from "../time/wait.js";
+import type { Wait } from "../wait/wait.js";
 import type { Acquired } from "../vote/outcome.js";
 import type { HeldLease } from "./held-lease.js";
 

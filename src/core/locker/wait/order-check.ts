@@ -9,7 +9,7 @@ import { after, instant, type Instant } from "../../protocol/time.js";
 import type { KeyRecord } from "../../store/backend.js";
 import type { LockerCore } from "../core.js";
 import { NO_ENDPOINTS } from "../endpoint/endpoint-set.js";
-import { hasCostlyQueue } from "../endpoint/hedging.js";
+import { hasCostlyQueue } from "../vote/hedging.js";
 
 const CHECK_INTERVAL_MS = 500;
 /** For this long after it has overtaken somebody, the locker's waiters use all queues. */

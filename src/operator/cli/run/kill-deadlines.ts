@@ -1,6 +1,6 @@
 /** When to send SIGTERM and SIGKILL, so that the command is gone before its lease expires. */
 import { formatMs } from "../../../core/errors/format.js";
-import { renewalDelayMs } from "../../../core/protocol/renewal-delay.js";
+import { renewalDelayMs } from "../../../core/tuning/renewal-delay.js";
 import { renewalAllowanceMs } from "../../../core/protocol/deadlines.js";
 import { trustedTtlMs, validityMs, type ClockBounds } from "../../../core/protocol/validity.js";
 import { CommandLineError, EXIT } from "../exit-codes.js";

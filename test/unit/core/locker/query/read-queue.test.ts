@@ -35,7 +35,7 @@ test("a burst stays below the circuit breaker's limit, even on a backend that th
     await stage.time.advance(10);
     mostInFlight = Math.max(
       mostInFlight,
-      ...QuorumLocker.coreOf(locker).endpoints.map(({ inFlight }) => inFlight),
+      ...QuorumLocker.coreOf(locker).endpoints.map(({ pace }) => pace.inFlight),
     );
   }
   expect(mostInFlight).toBeLessThan(320);

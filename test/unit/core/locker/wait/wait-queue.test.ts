@@ -1,5 +1,5 @@
 /** The tickets and delays of waiters in the backends' queues. */
-import { openSession } from "../../../../../src/core/store/session.js";
+import { openSession } from "../../../../../src/core/session/session.js";
 import { describe, expect, test } from "vitest";
 import { WaitQueue } from "../../../../../src/core/locker/wait/wait-queue.js";
 import { createLocker } from "../../../../../src/core/api/create-locker.js";

@@ -18,9 +18,9 @@ import {
   type BatcherOptions,
   type Queued,
 } from "./batcher.js";
-import { requesterOfAll, type Requester } from "./requester.js";
+import { requesterOfAll, type Requester } from "../store/requester.js";
 import { createLimiter, type Limiter } from "./limiter.js";
-import type { LockedRecords } from "./store.js";
+import type { LockedRecords } from "../store/store.js";
 
 export interface LaneOptions<Op, Result> extends Pick<
   BatcherOptions<Op, void>,

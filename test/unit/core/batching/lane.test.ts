@@ -3,8 +3,8 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { BackendError } from "../../../../src/core/errors/errors.js";
 import { RENEWALS, unsentFault } from "../../../../src/core/store/requester.js";
-import { createLane, createLimiters, createWriteLane } from "../../../../src/core/store/lane.js";
-import { processEventLoop } from "../../../../src/core/store/event-loop.js";
+import { createLane, createLimiters, createWriteLane } from "../../../../src/core/batching/lane.js";
+import { processEventLoop } from "../../../../src/core/batching/event-loop.js";
 
 /** A lane whose earlier replies have taken this long. */
 async function laneAfter(repliesMs: readonly number[], { hasPool = true, connections = Infinity } = {}) {

@@ -1,7 +1,7 @@
 /** A store may read its clock before the records, and its client may be paused in between. */
 import { expect, test } from "vitest";
 import type { Backend } from "../../../../src/index.js";
-import { openSession } from "../../../../src/core/store/session.js";
+import { openSession } from "../../../../src/core/session/session.js";
 import { changed } from "../../../tools/vitest/changed.js";
 import { ANY_DEPLOYMENT, deploymentOf, startedStage, type Stage } from "../locker/stage.js";
 

@@ -1,7 +1,7 @@
 /** Operations of one turn share requests, over a few connections. */
 import { describe, expect, test } from "vitest";
-import { processEventLoop } from "../../../../src/core/store/event-loop.js";
-import { createBatcher, type Queued } from "../../../../src/core/store/batcher.js";
+import { processEventLoop } from "../../../../src/core/batching/event-loop.js";
+import { createBatcher, type Queued } from "../../../../src/core/batching/batcher.js";
 
 interface Op {
   readonly kind: string;

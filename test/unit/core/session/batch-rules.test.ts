@@ -1,7 +1,7 @@
 /** Which operations may share a batch. A store checks the first one's condition on behalf of all. */
 import { describe, expect, test } from "vitest";
 import { BackendError, type BackendErrorCode } from "../../../../src/core/errors/errors.js";
-import { batched, type Batched } from "../../../../src/core/store/batches.js";
+import { batched, type Batched } from "../../../../src/core/session/batches.js";
 import type { Condition, Intent, Read, Store } from "../../../../src/core/store/store.js";
 import { lockWrite } from "../../../../src/core/store/records.js";
 

@@ -2,7 +2,7 @@
  * Interprets a store's read: which metadata record the backend should have, who it is, and whether it votes.
  */
 import { randomBytes } from "node:crypto";
-import type { BackendIdentity, Blank, Deployment, Quarantined, StatusReply } from "./backend.js";
+import type { BackendIdentity, Blank, Deployment, Quarantined, StatusReply } from "../store/backend.js";
 import {
   hasNewerFormat,
   hasOtherStamp,
@@ -18,8 +18,8 @@ import {
 } from "../protocol/metadata.js";
 import { listOf, type List, type StampWrite } from "../protocol/stamp.js";
 import type { ClockReading } from "../protocol/time.js";
-import type { MetadataLocation, Read } from "./store.js";
-import { foreignMetadata, otherStamp } from "./backend-errors.js";
+import type { MetadataLocation, Read } from "../store/store.js";
+import { foreignMetadata, otherStamp } from "../store/backend-errors.js";
 import { realTime } from "../runtime/real-time.js";
 
 export interface MetadataReaderOptions {

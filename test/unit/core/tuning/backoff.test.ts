@@ -5,7 +5,7 @@ import {
   fairnessPauseMs,
   ticketMs,
   type WaitState,
-} from "../../../../src/core/protocol/backoff.js";
+} from "../../../../src/core/tuning/backoff.js";
 import { countVote, startTally, type Vote } from "../../../../src/core/protocol/tally.js";
 import { instant } from "../../../../src/core/protocol/time.js";
 

@@ -2,7 +2,7 @@
 import { expect, test, vi } from "vitest";
 import { memory } from "../../../../src/backends/memory.js";
 import { MAX_RESERVED_MS } from "../../../../src/core/protocol/key-queue.js";
-import { openSession } from "../../../../src/core/store/session.js";
+import { openSession } from "../../../../src/core/session/session.js";
 import type { Store } from "../../../../src/core/store/store.js";
 import { readKey } from "../../../../src/testing/conformance/one-record.js";
 import { DEPLOYMENT } from "../../../conformance/virtual-context.js";

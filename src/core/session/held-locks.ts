@@ -7,7 +7,7 @@
  */
 import type { LockRecord } from "../protocol/lock-record.js";
 import type { ClockReading } from "../protocol/time.js";
-import type { Read, Stored } from "./store.js";
+import type { Read, Stored } from "../store/store.js";
 
 export interface HeldLock<Version> {
   readonly owner: string;

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { renewalDelayMs } from "../../../../src/core/protocol/renewal-delay.js";
+import { renewalDelayMs } from "../../../../src/core/tuning/renewal-delay.js";
 
 describe("the pause before an extension", () => {
   test("is a third of a fresh validity, or a twentieth of it less", () => {

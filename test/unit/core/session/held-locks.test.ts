@@ -1,8 +1,8 @@
 /** A release that skips the read, and the memory that this takes. */
 import { describe, expect, test } from "vitest";
 import { memory } from "../../../../src/backends/memory.js";
-import { HeldLocks } from "../../../../src/core/store/held-locks.js";
-import { openSession } from "../../../../src/core/store/session.js";
+import { HeldLocks } from "../../../../src/core/session/held-locks.js";
+import { openSession } from "../../../../src/core/session/session.js";
 import type { Store } from "../../../../src/core/store/store.js";
 import { DEPLOYMENT } from "../../../conformance/virtual-context.js";
 import { putInService } from "../../../tools/kit.js";

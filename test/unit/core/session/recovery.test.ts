@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { memory } from "../../../../src/backends/memory.js";
 import { BackendError } from "../../../../src/core/errors/errors.js";
 import type { BackendSession } from "../../../../src/core/store/backend.js";
-import { openSession } from "../../../../src/core/store/session.js";
+import { openSession } from "../../../../src/core/session/session.js";
 import { DEPLOYMENT } from "../../../conformance/virtual-context.js";
 import { localBatches } from "../../../simulation/batches.js";
 import { ALICE, grant, putInService } from "../../../tools/kit.js";

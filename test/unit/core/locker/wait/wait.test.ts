@@ -1,4 +1,4 @@
-/** A default wait outlasts a quarantine (`src/core/locker/time/wait.ts`). */
+/** A default wait outlasts a quarantine (`src/core/locker/wait/wait.ts`). */
 import { expect, test } from "vitest";
 import type { Locker } from "../../../../../src/index.js";
 import { startedStage } from "../stage.js";

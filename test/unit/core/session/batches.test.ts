@@ -6,7 +6,7 @@ import { createLocker } from "../../../../src/index.js";
 import type { BackendSession } from "../../../../src/core/store/backend.js";
 import { outcomesOf } from "../../../../src/core/store/counted-batch.js";
 import type { Requester } from "../../../../src/core/store/requester.js";
-import { openSession } from "../../../../src/core/store/session.js";
+import { openSession } from "../../../../src/core/session/session.js";
 import type { Store } from "../../../../src/core/store/store.js";
 import { createVirtualTime } from "../../../../src/testing/index.js";
 import { DEPLOYMENT } from "../../../conformance/virtual-context.js";

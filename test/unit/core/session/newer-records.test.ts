@@ -1,7 +1,7 @@
 /** A rolling upgrade, as the older version sees it. */
 import { describe, expect, test } from "vitest";
 import type { Backend } from "../../../../src/core/store/backend.js";
-import { READ_ONLY } from "../../../../src/core/store/session-metadata.js";
+import { READ_ONLY } from "../../../../src/core/session/session-metadata.js";
 import { ANY_DEPLOYMENT, startedStage } from "../locker/stage.js";
 
 const NEWER = expect.stringContaining("newer version of quorum-lock");

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import type { Read } from "../../../../src/core/store/store.js";
-import { MetadataReader } from "../../../../src/core/store/metadata-reader.js";
+import { MetadataReader } from "../../../../src/core/session/metadata-reader.js";
 import { formatMetadata, parseMetadata } from "../../../../src/core/protocol/metadata.js";
 import { listOf, stampOf } from "../../../../src/core/protocol/stamp.js";
 import { ANY_DEPLOYMENT } from "../locker/stage.js";

@@ -4,8 +4,8 @@
  * Retries after a collision or a fault use exponential backoff with jitter (Brooker, "Exponential Backoff and
  * Jitter", 2015).
  */
-import { isEnough } from "./quorum.js";
-import { freeInMs, type Tally } from "./tally.js";
+import { isEnough } from "../protocol/quorum.js";
+import { freeInMs, type Tally } from "../protocol/tally.js";
 
 /** The bounds of the delay between two attempts. */
 export interface RetryBounds {
