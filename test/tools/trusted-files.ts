@@ -47,7 +47,7 @@ export const CORE: readonly { readonly files: Files; readonly duty: string }[] =
   },
   {
     files: {
-      "core/locker/servers": "servers survey",
+      "core/locker/servers": "servers server-state survey",
       "core/locker/query": "query",
       "core/store": "retirement",
     },
@@ -136,6 +136,7 @@ export const UNTRUSTED: readonly { readonly name: string; readonly files: Files;
         "core/locker/time": "*",
         "core/locker/vote": "straggler-wait",
         "core/locker/query": "await-connections stored-settings",
+        "core/locker/servers": "first-contact",
         "core/protocol": "key-queue",
         "core/tuning": "*",
       },

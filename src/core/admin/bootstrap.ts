@@ -70,14 +70,14 @@ export async function bootstrapAll(
   const answers = await Promise.all(endpoints.map((endpoint) => peekAt(core, endpoint)));
   throwIfStopped();
   const replying = endpoints.filter(({ index }) => answers[index]?.kind === "reply");
-  const blank = replying.filter((each) => each.blank !== undefined);
+  const blank = replying.filter((each) => each.server.blank !== undefined);
   if (replying.length < core.quorum) throw noQuorum();
   if (blank.length === replying.length && replying.length < endpoints.length && !force)
     throw noQuorum(`the backends that respond are blank, but the others may not be: ${FORCE_INIT}`);
 
   await within(system, Infinity, closing, servers.initialize({ force }));
   throwIfStopped();
-  if (blank.some((each) => each.blank !== undefined))
+  if (blank.some((each) => each.server.blank !== undefined))
     throw noQuorum("not every backend was stamped, so try again");
 
   const initialized = blank.map(({ backend }) => backend.name);

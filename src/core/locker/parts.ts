@@ -23,8 +23,8 @@ export interface LockerParts {
   readonly lateVoteMs: (ttlMs: number, isRenewed: boolean) => number;
   /** See `protocol/deadlines.ts`. */
   readonly timeLimitMs: (ttlMs: number) => number;
-  /** See `protocol/deadlines.ts`. */
-  readonly retryWindowMs: number;
+  /** For how long a try repeats attempts that bring no clear answer. */
+  readonly tryMs: number;
   readonly system: System;
   readonly reporter: Reporter;
   /** True if a person is probably watching this process. */

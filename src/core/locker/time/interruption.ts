@@ -185,16 +185,25 @@ export function sleep(system: Timers, delayMs: number, interruption: Interruptio
   });
 }
 
-/** Like {@link orTimeout}, but also resolves to undefined on an interruption. `withinMs` may be Infinity. */
+/**
+ * Like {@link orTimeout}, but also resolves to undefined on an interruption. `withinMs` may be Infinity. If it is
+ * a function, it gives the time that is left, and is asked again whenever that has passed.
+ */
 export async function within<T>(
   system: Timers,
-  withinMs: number,
+  withinMs: number | (() => number),
   interruption: Interruption,
   promise: Promise<T>,
 ): Promise<T | undefined> {
   const settled = createInterruption();
   const settle = (): void => settled.interrupt();
   promise.then(settle, settle);
-  await sleep(system, Math.min(withinMs, LIMITS.maxWaitMs), anyOf(settled, interruption));
+
+  const over = anyOf(settled, interruption);
+  let leftMs = typeof withinMs === "number" ? withinMs : withinMs();
+  do {
+    await sleep(system, Math.min(leftMs, LIMITS.maxWaitMs), over);
+    leftMs = typeof withinMs === "number" || over.interrupted() ? 0 : withinMs();
+  } while (leftMs > 0);
   return settled.interrupted() ? promise : undefined;
 }

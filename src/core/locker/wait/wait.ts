@@ -1,6 +1,26 @@
-/** How much of a call's `waitMs` is left. A call has one `Wait`, however many locks it takes. */
+/**
+ * A call's one deadline. A call has one `Wait`, however many locks it takes.
+ *
+ * 1. The call's time is `waitMs`. A try doesn't wait for a holder, and gives the servers five seconds instead.
+ * 2. That time only starts to run once the locker has made its first contact (`servers/first-contact.ts`).
+ * 3. A grace follows, in which the call may finish what it has begun. It is short if the servers are silent, and
+ *    lasts up to a second while they keep answering. Without it, the turn at a busy key would always go to a call
+ *    that has no time left to take it.
+ *
+ * Rules 2 and 3 can postpone the end, so ask again when a timer fires: pass a function to `within`, or as a
+ * `Deadline`'s `overtimeMs`.
+ */
 import { elapsedMs, type Instant, type System } from "../../protocol/time.js";
+import { MAX_GRACE_MS, MIN_GRACE_MS } from "../../tuning/constants.js";
+import type { Servers } from "../servers/servers.js";
 
+export interface WaitContext {
+  readonly system: System;
+  readonly servers: Pick<Servers, "firstContact" | "quorumOverdueInMs" | "quorumLatencyMs">;
+  readonly tryMs: number;
+}
+
+/** Methods that say what is left give whole milliseconds, rounded up. So they are only 0 once that is over. */
 export class Wait {
   /** The length of the whole wait. 0 for a call that doesn't wait, but not for one whose time is up. */
   readonly limitMs: number;
@@ -8,28 +28,67 @@ export class Wait {
   readonly ofCall: Wait;
   /** How many attempts the call has lost, in all of its steps. Only kept on {@link Wait.ofCall}. */
   lostAttempts = 0;
-  readonly #system: System;
   readonly startedAt: Instant;
+  readonly #context: WaitContext;
 
-  constructor(system: System, limitMs: number, ofCall?: Wait) {
-    this.#system = system;
+  constructor(context: WaitContext, limitMs: number, ofCall?: Wait) {
+    this.#context = context;
     this.limitMs = limitMs;
     this.ofCall = ofCall ?? this;
     // With the cheap clock, a suspend before the call would count as waiting.
-    this.startedAt = system.nowIncludingSuspend();
+    this.startedAt = context.system.nowIncludingSuspend();
   }
 
-  waitedMs(at: Instant = this.#system.nowIncludingSuspend()): number {
+  /** The time since the call began, including any first contact. */
+  waitedMs(at: Instant = this.#context.system.nowIncludingSuspend()): number {
     return elapsedMs(this.startedAt, at);
   }
 
-  /** In whole milliseconds, rounded up. So it is only 0 once the wait is over. */
-  leftMs(at?: Instant): number {
-    return Math.max(0, Math.ceil(this.limitMs - this.waitedMs(at)));
+  /** For how much longer the call waits for a holder. */
+  leftMs(at: Instant = this.#context.system.nowIncludingSuspend()): number {
+    return this.limitMs === 0 ? 0 : wholeMs(this.limitMs - this.#spentMs(at));
+  }
+
+  /** What is left of the call's time. Until then, it repeats attempts that bring no clear answer. */
+  timeLeftMs(now: Instant = this.#context.system.now()): number {
+    return wholeMs(this.#untilTimeIsUpMs(now));
+  }
+
+  /** The time until the deadline, which is the end of the grace. */
+  deadlineInMs(now: Instant = this.#context.system.now()): number {
+    return this.#graceLeftMs(now, MAX_GRACE_MS);
+  }
+
+  /** For how much longer the call may start an attempt. A later one would only add to the servers' backlog. */
+  mayStartForMs(now: Instant = this.#context.system.now()): number {
+    const neededMs = Math.min(this.#context.servers.quorumLatencyMs(), MAX_GRACE_MS / 2);
+    return this.#graceLeftMs(now, MAX_GRACE_MS - neededMs);
   }
 
   /** A separate wait for one step of the call, such as a semaphore's try of one permit. */
   forStep(limitMs: number): Wait {
-    return new Wait(this.#system, limitMs, this.ofCall);
+    return new Wait(this.#context, limitMs, this.ofCall);
   }
+
+  #graceLeftMs(now: Instant, longestMs: number): number {
+    const timeLeftMs = this.#untilTimeIsUpMs(now);
+    if (timeLeftMs + MIN_GRACE_MS > 0) return wholeMs(timeLeftMs + MIN_GRACE_MS);
+    return wholeMs(Math.min(timeLeftMs + longestMs, this.#context.servers.quorumOverdueInMs(now)));
+  }
+
+  /** Negative afterwards. A step that waits may outlast its call: a semaphore's line also asks for later callers. */
+  #untilTimeIsUpMs(now: Instant): number {
+    const { ofCall } = this;
+    const ofCallMs = (ofCall.limitMs || this.#context.tryMs) - ofCall.#spentMs(now);
+    const isOwn = ofCall !== this && this.limitMs > 0;
+    return isOwn ? Math.max(ofCallMs, this.limitMs - this.#spentMs(now)) : ofCallMs;
+  }
+
+  #spentMs(at: Instant): number {
+    return Math.min(this.waitedMs(at), this.#context.servers.firstContact.endedAgoMs(at));
+  }
+}
+
+function wholeMs(ms: number): number {
+  return Math.max(0, Math.ceil(ms));
 }

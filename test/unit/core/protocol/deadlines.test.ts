@@ -5,7 +5,6 @@ import {
   renewalAllowanceMs,
   lateVoteMs,
   maxAttemptMs,
-  retryWindowMs,
   voteWindowMs,
 } from "../../../../src/core/protocol/deadlines.js";
 
@@ -24,9 +23,8 @@ test("the time limit is two seconds, or five on one durable server, but at most 
   expect(lists.map((listed) => timeLimitMs(listed, 1_000))).toEqual([500, 500, 500]);
 });
 
-test("an attempt and its retries take at most half of the longest validity", () => {
+test("an attempt takes at most half of the longest validity", () => {
   expect([1_000, 30_000].map(maxAttemptMs)).toEqual([500, 2_000]);
-  expect([1_000, 30_000].map(retryWindowMs)).toEqual([500, 5_000]);
 });
 
 test.each([

@@ -67,6 +67,6 @@ test("a closed endpoint neither connects nor closes its store again", async () =
 test("a vote has no remaining time if its backend can't tell", async () => {
   const { locker } = await startedStage();
   const [endpoint] = QuorumLocker.coreOf(locker).endpoints as readonly [Endpoint];
-  const held = { kind: "held", identity: endpoint.identity, remainingMs: undefined } as AcquireReply;
+  const held = { kind: "held", identity: endpoint.server.identity, remainingMs: undefined } as AcquireReply;
   expect(voteReport(endpoint, held, 3)).toStrictEqual({ backend: "b1", vote: "held", elapsedMs: 3 });
 });
