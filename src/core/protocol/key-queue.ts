@@ -9,10 +9,16 @@
 import type { ClockReading } from "./time.js";
 
 /**
- * How long a freed key is reserved for the first waiter. It is enough for a wake-up and an acquire with round
- * trips of 60 ms. It is also how long a dead waiter delays the others.
+ * How long a freed key is reserved for the first waiter, unless its ticket asks for longer. It is enough for a
+ * wake-up and an acquire on nearby servers. It is also how long a dead waiter delays the others.
  */
 export const RESERVATION_MS = 100;
+/**
+ * A ticket asks for a longer reservation in its id: after the nine digits that name its locker come a 0 and the
+ * milliseconds, in four digits. Other ids go on with a counter, which never begins with 0. A client that doesn't
+ * know this layout just reserves the key for the usual time. `queue.lua` and PostgreSQL's statements read it too.
+ */
+const LONGER_RESERVATION = /^\d{9}0(\d{4})/;
 /** The upper bound for a reservation, even if a server with a different clock wrote it. */
 export const MAX_RESERVED_MS = 10_000;
 /**
@@ -46,7 +52,7 @@ export interface StoredQueue {
 
 /** A waiter's place in the wait queue of a key. See `BackendSession.watch`. */
 export interface Ticket {
-  /** Digits that identify the waiter on all backends. The smaller id breaks a tie in `since`. */
+  /** Digits that identify the waiter on all backends; see {@link ticketId}. The smaller id breaks a tie in `since`. */
   readonly id: string;
   /** When the wait began, in microseconds of hybrid time. The earliest goes first. */
   readonly since: bigint;
@@ -57,6 +63,18 @@ export interface Ticket {
   readonly waitsMs: number;
 }
 
+/** `locker` is a number in [0, 1) that is the same for all tickets of a locker, and `serial` counts them from 1. */
+export function ticketId(locker: number, serial: number, reservationMs: number): string {
+  const name = String(Math.floor(locker * 1e9)).padStart(9, "0");
+  const longer = String(Math.min(Math.ceil(reservationMs), 9_999)).padStart(5, "0");
+  return `${name}${reservationMs > RESERVATION_MS ? longer : ""}${serial}`;
+}
+
+/** How long a freed key is reserved for the ticket with this id. A store may have appended to the id. */
+export function reservationMsOf(id: string): number {
+  return Math.max(RESERVATION_MS, Number(LONGER_RESERVATION.exec(id)?.[1] ?? 0));
+}
+
 export function reservedNow(queue: StoredQueue | undefined, now: ClockReading): Reservation | undefined {
   const reserved = queue?.reserved;
   if (reserved === undefined || reserved.until <= now.atLeastMs) return undefined;
@@ -65,8 +83,8 @@ export function reservedNow(queue: StoredQueue | undefined, now: ClockReading): 
   return reserved;
 }
 
-export function reservedMs({ until }: Reservation, now: ClockReading): number {
-  return Math.min(until - now.atLeastMs, RESERVATION_MS);
+export function reservedMs({ id, until }: Reservation, now: ClockReading): number {
+  return Math.min(until - now.atLeastMs, reservationMsOf(id));
 }
 
 /**
@@ -123,7 +141,7 @@ export function unreserved(queue: StoredQueue | undefined): StoredQueue | undefi
 export function reservedForNext(queue: StoredQueue | undefined, now: ClockReading): StoredQueue | undefined {
   const [first, ...waiting] = (queue?.waiting ?? []).filter(({ until }) => until > now.atLeastMs);
   if (first === undefined) return undefined;
-  return { waiting, reserved: { id: first.id, until: now.atMostMs + RESERVATION_MS } };
+  return { waiting, reserved: { id: first.id, until: now.atMostMs + reservationMsOf(first.id) } };
 }
 
 /**
@@ -136,7 +154,7 @@ export function toWake(
   if (queue?.reserved === undefined) return [];
   const [second] = queue.waiting;
   const first = { id: queue.reserved.id, inMs: 0 };
-  return second === undefined ? [first] : [first, { id: second.id, inMs: RESERVATION_MS }];
+  return second === undefined ? [first] : [first, { id: second.id, inMs: reservationMsOf(first.id) }];
 }
 
 function inOrder(a: StoredTicket, b: StoredTicket): number {

@@ -7,7 +7,7 @@
  *
  * The checker sees only requests and replies, and allows for clock drift when it compares times.
  */
-import { RESERVATION_MS, SHORT_MS } from "../../../src/core/protocol/key-queue.js";
+import { reservationMsOf, SHORT_MS } from "../../../src/core/protocol/key-queue.js";
 import type { History, QueueRecord, Violation } from "../history.js";
 
 interface QueuedWaiter {
@@ -28,6 +28,11 @@ interface Queue {
 
 type Called = Extract<QueueRecord, { readonly kind: "called" }>;
 type Asked = Extract<QueueRecord, { readonly kind: "asked" }>;
+
+/** The length of a waiter's reservation. `who` is its connection and its ticket's id. */
+function lengthMs({ who }: { readonly who: string }): number {
+  return reservationMsOf(who.slice(who.lastIndexOf(" ") + 1));
+}
 
 export function checkQueue(history: History): readonly Violation[] {
   if (!history.assumptions.expiryByClock) return [];
@@ -84,7 +89,7 @@ export function checkQueue(history: History): readonly Violation[] {
     }
     const then = isNext(queue, { call: second, sure: rest, fromMs });
     if (then !== undefined) found(record, then);
-    if (second.inMs < 1 || second.inMs > RESERVATION_MS) {
+    if (second.inMs < 1 || second.inMs > lengthMs(first)) {
       found(record, `${second.who} was asked to retry in ${second.inMs} ms`);
     }
   }
@@ -114,14 +119,17 @@ export function checkQueue(history: History): readonly Violation[] {
     if (answer === "reserved") {
       if (reservation === undefined || mine)
         found(record, `${key} was not reserved for another waiter when ${who ?? "a client"} asked`);
-      else if (isSurelyPast(RESERVATION_MS, atMs - reservation.fromMs) || remainingMs > RESERVATION_MS) {
+      else if (
+        isSurelyPast(lengthMs(reservation), atMs - reservation.fromMs) ||
+        remainingMs > lengthMs(reservation)
+      ) {
         found(
           record,
           `${key} is reserved for ${reservation.who} since ${reservation.fromMs.toFixed(3)} ms, for another ${remainingMs.toFixed(0)} ms`,
         );
       }
     } else if (answer === "granted" && reservation !== undefined && !mine) {
-      if (isSurelyWithin(RESERVATION_MS, atMs - reservation.fromMs)) {
+      if (isSurelyWithin(lengthMs(reservation), atMs - reservation.fromMs)) {
         found(
           record,
           `${key} was granted to ${who ?? "a client"}, though it was reserved for ${reservation.who}`,
@@ -162,7 +170,7 @@ export function checkQueue(history: History): readonly Violation[] {
     if (queue.reservation?.who !== record.who) return;
     queue.reservation = undefined;
     // It was its turn: the key is free for the next one.
-    if (isSurelyWithin(RESERVATION_MS, passedMs) || calls.has(eventOf(record))) freed(record, queue);
+    if (isSurelyWithin(lengthMs(record), passedMs) || calls.has(eventOf(record))) freed(record, queue);
   }
 
   for (const record of history.queue) {
@@ -187,7 +195,7 @@ export function checkQueue(history: History): readonly Violation[] {
         if (queue.reservation?.who === record.who || record.isRestored) queue.reservation = undefined;
         else if (
           queue.reservation !== undefined &&
-          isSurelyWithin(RESERVATION_MS, record.atMs - queue.reservation.fromMs)
+          isSurelyWithin(lengthMs(queue.reservation), record.atMs - queue.reservation.fromMs)
         ) {
           found(
             record,

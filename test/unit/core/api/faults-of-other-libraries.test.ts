@@ -28,13 +28,13 @@ test.each([2, 4])("an even split of %i backends ends with one winner, who has al
 });
 
 // Two of three backends hung: acquire never settles (redlock, redis-semaphore).
-test("acquire fails after five seconds when two of three backends hang, and names them", async () => {
+test("acquire fails at the end of its wait when two of three backends hang, and names them", async () => {
   const { stage, locker, links } = await startedStage();
   links[0]?.hang();
   links[1]?.hang();
   const startedAt = stage.time.trueMs();
   const error = await stage.error(locker.acquire("key", { waitMs: 3_000 }));
-  expect(stage.time.trueMs() - startedAt).toBeCloseTo(5_000);
+  expect(stage.time.trueMs() - startedAt).toBeCloseTo(3_100, 0);
   expect(error.code).toBe("NO_QUORUM");
   expect(error.message).toContain("b1 and b2 did not respond");
 });

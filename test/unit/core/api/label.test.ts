@@ -84,6 +84,7 @@ describe("a LOCK_HELD error", () => {
   test("names the holder on distant backends, however short the wait is", async () => {
     const { stage, other } = await heldKey();
     for (const link of other.links) link.setDelay({ toMs: [200, 200], backMs: [200, 200] });
+    await stage.wait(other.locker.tryAcquire("key"));
     for (const error of await refusals(other, [500, 150], stage))
       expect(error).toMatchObject({ holder: { label: "web-1" } });
   });

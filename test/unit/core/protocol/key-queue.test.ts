@@ -5,6 +5,8 @@ import {
   withTicket,
   MAX_QUEUE,
   RESERVATION_MS,
+  reservationMsOf,
+  ticketId,
   reservedMs,
   reservedNow,
   SHORT_MS,
@@ -282,4 +284,20 @@ test("the id breaks a tie, whichever ticket arrives first", () => {
 test("a waiter leaves even if that can't be written", () => {
   const record = { lock: undefined, counter: 1n, retainUntil: 9_000, queue: lineOf(A) };
   expect(leaveKey(record, "a", NOW).isBestEffort).toBe(true);
+});
+
+test.for([
+  [0, "5000000007", 100],
+  [100, "5000000007", 100],
+  [374.2, "500000000003757", 375],
+  [1e6, "500000000099997", 9_999],
+] as const)("a ticket that needs %d ms has the id %s, and gets %d ms", ([neededMs, id, reservationMs]) => {
+  expect(ticketId(0.5, 7, neededMs)).toBe(id);
+  expect(reservationMsOf(`${id}|channel`)).toBe(reservationMs);
+});
+
+test("no serial number is mistaken for the length of a reservation", () => {
+  expect([1, 10_500, 9_000_000].map((serial) => reservationMsOf(ticketId(0, serial, 0)))).toEqual([
+    100, 100, 100,
+  ]);
 });

@@ -71,14 +71,27 @@ test("the same goes for a locker that only renews its leases", async () => {
   expect(slow.longestWaitMs).toBeLessThan(TTL_MS);
 });
 
+test.for([0, 300, 5_000])(
+  "a backend whose reads are in time, but whose votes take two of them, is reported (locks of %d ms)",
+  async (holdMs) => {
+    const { links, lockFor, warnings, state } = await setUp();
+    links[0]?.setDelay({ toMs: [750, 750], backMs: [750, 750] });
+    await lockFor(10_000, holdMs);
+    expect([warnings(), state()]).toEqual([["BACKEND_NOT_VOTING b1"], "faulty"]);
+  },
+);
+
+test("a backend that is a little slower than the others is not, although it never gets to grant a lock", async () => {
+  const { links, lockFor, warnings } = await setUp();
+  links[0]?.setDelay({ toMs: [150, 150], backMs: [150, 150] });
+  await lockFor(10_000, 0);
+  expect(warnings()).toEqual([]);
+});
+
 test.for([
-  ["a lock that isn't renewed", (locker: Locker) => locker.acquire("key", { keepAlive: false }), 5_000],
-  [
-    "a minimum hold",
-    (locker: Locker) => locker.tryWithLock("key", { minHoldMs: 3_600_000 }, () => 0),
-    600_000,
-  ],
-] as const)("%s reaches a backend that catches up just afterwards", async ([, lock, laterMs]) => {
+  ["a long lock", (locker: Locker) => locker.acquire("key", { ttlMs: 3_600_000, keepAlive: false })],
+  ["a minimum hold", (locker: Locker) => locker.tryWithLock("key", { minHoldMs: 3_600_000 }, () => 0)],
+] as const)("%s reaches a backend that catches up just afterwards", async ([, lock]) => {
   const { stage, locker, links, state } = await setUp();
   links[0]?.hang();
   for (let i = 0; i < 2; i++) {
@@ -89,7 +102,7 @@ test.for([
 
   void stage.time.sleep(400).then(() => links[0]?.resume());
   await stage.wait<unknown>(lock(locker));
-  await stage.time.advance(laterMs);
+  await stage.time.advance(600_000);
   expect(await stage.owners("key")).not.toContain(undefined);
 });
 

@@ -28,7 +28,7 @@ test("a leader candidate is told of a cause that turns up after the first warnin
   const { locker, links, events } = stage.client();
   links[0]?.hang();
   const leading = locker.runAsLeader("leader", {}, () => undefined);
-  await stage.time.advance(5_000);
+  await stage.time.advance(7_000);
 
   links[0]?.refuse(WRONG_PASSWORD);
   links[0]?.resume();

@@ -19,8 +19,8 @@ function burst({ locker }: Client, waitMs: number) {
 }
 
 describe("a burst of calls", () => {
-  test.each([0, 50, 20_000])(
-    "gets its locks in order, each with one attempt and a fresh lease (waitMs: %i)",
+  test.each([0, 20_000])(
+    "gets its locks, each with one attempt and a fresh lease (waitMs: %i)",
     async (waitMs) => {
       const { stage, client } = await slowStage();
       const remaining = await stage.wait(
@@ -29,19 +29,26 @@ describe("a burst of calls", () => {
 
       expect(Math.min(...remaining)).toBeGreaterThan(TTL_MS - 1_500);
       const acquired = client.events("acquired").slice(-CALLS);
-      expect(acquired.map(({ key, attempts }) => [key, attempts])).toEqual(
-        remaining.map((_, i) => [`key-${i}`, 1]),
-      );
+      expect(acquired.map(({ attempts }) => attempts)).toEqual(remaining.map(() => 1));
       expect(client.events("backendError")).toEqual([]);
     },
   );
 
-  test("sheds a call that has had no slot for five seconds, and says so", async () => {
-    const { stage, client } = await slowStage();
-    const ahead = Promise.allSettled([...burst(client, 0), ...burst(client, 0)]);
-    const last = client.locker.acquire("last", { waitMs: 3_000 });
+  test("is served in order while no call has waited for half a second", async () => {
+    const { stage, client } = await slowStage(80);
+    await stage.wait(Promise.all(burst(client, 0)));
+    const keys = client.events("acquired").map(({ key }) => key);
+    expect(keys).toEqual(Array.from({ length: CALLS }, (_, i) => `key-${i}`));
+  });
 
-    expect(await stage.lasting(last)).toBeLessThanOrEqual(5_001);
+  test("sheds a call that has had no slot by its deadline, and says so", async () => {
+    const { stage, client } = await slowStage();
+    await stage.wait(client.locker.acquire("warm"));
+    const first = burst(client, 0);
+    const last = client.locker.acquire("last", { waitMs: 1_500 });
+    const ahead = Promise.allSettled([...first, ...burst(client, 0)]);
+
+    expect(await stage.lasting(last)).toBeLessThanOrEqual(2_500);
     const error = await stage.error(last);
     expect(error).toMatchObject({ code: "NO_QUORUM", attempts: 0, votes: [{ vote: "not-asked" }] });
     expect(error.message).toMatch(/requesting more locks than the backends can serve/);
@@ -95,11 +102,11 @@ describe("a burst of calls", () => {
     expect(await stage.lasting(Promise.all(calls))).toBeLessThan(1_500);
   });
 
-  test("fails within five seconds and one attempt if the backend hangs", async () => {
+  test("fails after five seconds if the backend hangs", async () => {
     const { stage, client } = await slowStage();
     client.links[0]?.hang();
     const calls = [...burst(client, 0), ...burst(client, 0)];
-    expect(await stage.lasting(Promise.allSettled(calls))).toBeLessThanOrEqual(5_000 + 5_000);
+    expect(await stage.lasting(Promise.allSettled(calls))).toBeLessThanOrEqual(5_101);
     expect(await stage.error(calls.at(-1) as Promise<unknown>)).toMatchObject({ code: "NO_QUORUM" });
   });
 });

@@ -46,7 +46,7 @@ function withFailingReleases({ memoryBackends, time }: Stage): (forMs: number) =
 }
 
 describe.each(Object.entries(CALLS))("%s", (name, call) => {
-  test.each([0, 500, 2_500])("outlasts a pause of three seconds with a wait of %i ms", async (waitMs) => {
+  test.each([0, 3_500])("outlasts a pause of three seconds with a wait of %i ms", async (waitMs) => {
     const stage = createStage();
     const { locker, links } = await nearbyClient(stage);
     for (const link of links) link.hang();
@@ -86,7 +86,7 @@ describe.each(Object.entries(CALLS))("%s", (name, call) => {
       const timeout = new AbortController();
       void stage.time.sleep(hangsAfterMs).then(() => links.map((link) => link.hang()));
       void stage.time.sleep(300).then(() => timeout.abort());
-      const calling = codeOf(call(locker, { waitMs: 100, signal: timeout.signal }));
+      const calling = codeOf(call(locker, { waitMs: 1_000, signal: timeout.signal }));
       expect([await stage.lasting(calling), await calling]).toEqual([300, "ABORTED"]);
 
       for (const link of links) link.resume();
@@ -97,7 +97,7 @@ describe.each(Object.entries(CALLS))("%s", (name, call) => {
 
   test.for([
     [0, 3_000, "ran"],
-    [2_500, 3_000, "ran"],
+    [4_500, 3_000, "ran"],
     [0, 60_000, "NO_QUORUM"],
     [2_500, 60_000, "NO_QUORUM"],
   ] as const)(
@@ -121,7 +121,57 @@ describe.each(Object.entries(CALLS))("%s", (name, call) => {
   );
 });
 
-test("names the holder although a hung server's circuit breaker is open", async () => {
+describe.each([1, 3])("on %i servers", (n) => {
+  async function clientAt(roundTripMs: number) {
+    const stage = createStage({ n });
+    const client = await startedClient(stage, DEFAULTS);
+    for (const link of client.links) link.setDelay({ toMs: [0, 0], backMs: [roundTripMs, roundTripMs] });
+    await stage.wait(client.locker.withLock("warm", job));
+    return { stage, ...client };
+  }
+
+  test.each([1, 200, 2_500])(
+    "a wait of %i ms ends 0.1 s later if they hang, and blames none for that",
+    async (waitMs) => {
+      const { stage, locker, links, events } = await clientAt(1);
+      for (const link of links) link.hang();
+      const calling = codeOf(locker.acquire("k", { waitMs }));
+      expect([await stage.lasting(calling), await calling]).toEqual([
+        expect.closeTo(waitMs + 100, -1),
+        "NO_QUORUM",
+      ]);
+      expect(events("backendError")).toHaveLength(waitMs < 2_000 ? 0 : n);
+    },
+  );
+
+  test.each([1, 80, 300])(
+    "a burst with a wait of 1 ms gets its free keys, %i ms away",
+    async (roundTripMs) => {
+      const { stage, locker } = await clientAt(roundTripMs);
+      const calls = Array.from({ length: 500 }, (_, i) =>
+        codeOf(locker.withLock(`k${i}`, { waitMs: 1 }, job)),
+      );
+      expect(new Set(await stage.wait(Promise.all(calls)))).toEqual(new Set(["ran"]));
+    },
+  );
+
+  test("a short wait ends within a second more, however slow they are", async () => {
+    const { stage, locker } = await clientAt(1_800);
+    const calling = codeOf(locker.acquire("k", { waitMs: 200 }));
+    expect([await stage.lasting(calling), await calling]).toEqual([expect.closeTo(1_200, -1), "NO_QUORUM"]);
+  });
+
+  test("a waiter whose process was blocked past its deadline still learns that the key is held", async () => {
+    const { stage, locker, process } = await clientAt(1);
+    await stage.wait(stage.client(DEFAULTS).locker.acquire("k"));
+    const calling = codeOf(locker.acquire("k", { waitMs: 200 }));
+    await stage.time.advance(100);
+    process.stall(3_000);
+    expect(await stage.wait(calling)).toBe("LOCK_HELD");
+  });
+});
+
+test("names the holder although a server has long been hung", async () => {
   const stage = createStage();
   const holder = await startedClient(stage, { ...DEFAULTS, label: "web-1" });
   const { locker, links } = await nearbyClient(stage);

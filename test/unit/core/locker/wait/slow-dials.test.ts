@@ -171,9 +171,41 @@ test.for([
   expect(await stage.wait(locking.catch(({ code }) => code))).toBe(outcome);
 });
 
-test.for([50, 2_500])("a wait of %i ms outlasts a slow dial too", async (waitMs) => {
+test.for([50, 2_500])("a first dial doesn't count against a wait of %i ms", async (waitMs) => {
   const { stage, locker } = await lockerWith([9_000, 9_000, 9_000]);
-  expect(await stage.lasting(locker.acquire("key", { waitMs }))).toBeCloseTo(9_000, -2);
+  const acquiring = locker.acquire("key", { waitMs });
+  expect(await stage.lasting(acquiring)).toBeCloseTo(9_000, -3);
+  expect(await acquiring).toHaveProperty("token");
+});
+
+test("nor does the stamping of new servers", async () => {
+  const stage = createStage();
+  const { locker, links } = stage.client({ ttlMs: 10_000 });
+  for (const link of links) link.setDelay({ toMs: [150, 150], backMs: [150, 150] });
+  const acquiring = locker.acquire("key", { waitMs: 1 });
+  expect(await stage.lasting(acquiring)).toBeGreaterThan(1_100);
+  expect(await acquiring).toHaveProperty("token");
+});
+
+test("after a first dial, the call still has its whole wait for a holder", async () => {
+  const { stage, locker } = await lockerWith([3_000, 3_000, 3_000]);
+  await stage.wait(stage.client().locker.acquire("key"));
+  const acquiring = locker.acquire("key", { waitMs: 2_000 });
+  expect(await stage.lasting(acquiring)).toBeCloseTo(5_000, -3);
+  await expect(acquiring).rejects.toMatchObject({ code: "LOCK_HELD" });
+});
+
+test("once the first dials have failed, a short wait ends on time", async () => {
+  const { stage, locker } = await lockerWith([NEVER, NEVER, NEVER]);
+  expect(await stage.lasting(locker.acquire("key", { waitMs: 200 }))).toBeCloseTo(CONNECT_TIMEOUT_MS, -3);
+  expect(await stage.lasting(locker.acquire("key", { waitMs: 200 }))).toBeLessThanOrEqual(301);
+});
+
+test("servers that are connected, but never answer a new locker, cost a short wait one second", async () => {
+  const stage = createStage();
+  const { locker, links } = stage.client({ ttlMs: 10_000 });
+  for (const link of links) link.hang();
+  expect(await stage.lasting(locker.acquire("key", { waitMs: 200 }))).toBeLessThanOrEqual(1_300);
 });
 
 test("an abort and close() end the wait at once", async () => {

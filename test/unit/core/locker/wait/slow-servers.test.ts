@@ -72,13 +72,13 @@ describe("a renewal on one durable server", () => {
   });
 });
 
-test("a call without a wait doesn't blame the server for the time that its process was blocked", async () => {
+test("a try gets its lock although its process was blocked for longer than a vote counts", async () => {
   const { stage, locker, delayReplies, process } = await slowStage();
-  delayReplies(6_500);
+  delayReplies(3_500);
   const acquired = locker.tryAcquire("key");
   await stage.time.advance(1);
   delayReplies(0);
-  process.stall(6_000);
+  process.stall(3_000);
   expect(await stage.wait(acquired)).not.toBeUndefined();
 });
 

@@ -133,3 +133,24 @@ test("with more hosts than the wait queue holds, nobody waits much longer than t
   const medianMs = waitsMs.toSorted((a, b) => a - b)[waitsMs.length >> 1] ?? 0;
   expect(Math.max(...waitsMs) / medianMs).toBeLessThanOrEqual(2.5);
 });
+
+test.for([
+  [1, 120],
+  [3, 120],
+  [1, 600],
+  [3, 600],
+] as const)(
+  "on %i servers, a host that is %i ms away gets its turns between two near ones",
+  async ([n, roundTripMs]) => {
+    const stage = createStage({ n });
+    const [near, alsoNear, far] = [await host(stage), await host(stage), await host(stage)];
+    for (const link of far.links)
+      link.setDelay({ toMs: [roundTripMs / 2, roundTripMs / 2], backMs: [roundTripMs / 2, roundTripMs / 2] });
+    for (const { locker } of [near, alsoNear]) void loop(() => withLock(locker, () => stage.time.sleep(50)));
+    await stage.time.advance(500);
+
+    for (let turn = 0; turn < 5; turn++)
+      expect(await stage.lasting(withLock(far.locker, () => undefined))).toBeLessThan(6 * roundTripMs + 200);
+    expect(far.events("acquireFailed")).toEqual([]);
+  },
+);

@@ -16,7 +16,11 @@ import { createVirtualTime, faulty } from "../../../../../src/testing/index.js";
 import { ANY_DEPLOYMENT, createStage, drain, startedClient } from "../stage.js";
 import { captureWarnings } from "../../../../tools/capture-warnings.js";
 
-const LINK = { wakes: true, overdueInMs: () => 100, watch: () => () => undefined } as unknown as Endpoint;
+const LINK = {
+  pace: { overdueInMs: () => 100 },
+  wakes: true,
+  watch: () => () => undefined,
+} as unknown as Endpoint;
 const NOBODY = { interrupted: () => false, listen: () => () => undefined };
 const REFUSED = { queues: 1, mayHaveGranted: () => false } as unknown as LostAttempt;
 const TICKETS = 12;
