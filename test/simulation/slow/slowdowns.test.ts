@@ -51,25 +51,25 @@ async function overSeeds<T>(count: number, runWorld: (seed: number) => Promise<T
 
 describe.each(DURABLE)("on %s", (store) => {
   /**
-   * A try on MySQL takes two turns on one connection. With commits of 1.5 s, a few of them don't finish in
-   * five seconds.
+   * Without a fast path, an attempt reads before it writes, and on MySQL it takes two turns on one connection. Beside
+   * other attempts and commits of 1.5 s, that may not fit into the five seconds of a try. So these calls wait.
    */
-  const mayFail = ({ commitMs }: Slowdown): number => (store === "mysql" && commitMs === 1_500 ? 5 : 0);
+  const PATIENT = { waitMs: store === "postgres" ? 0 : undefined };
 
-  test.each<Slowdown>([{ commitMs: 400 }, { commitMs: 1_500 }, { roundTripMs: 150 }])(
-    "%o fails hardly any call, and costs no lease",
-    async (slowdown) => {
-      const { slowRate, ...outcome } = await run(store, slowdown);
-      expect(outcome.lostLeases).toBe(0);
-      expect(outcome.failedCalls).toBeLessThanOrEqual(mayFail(slowdown));
-      expect(slowRate).toBeGreaterThan(0.9 * LIGHT.callsPerSecond);
-    },
-  );
+  test.each<[Slowdown, Partial<OverloadPlan>]>([
+    [{ commitMs: 400 }, {}],
+    [{ commitMs: 800 }, {}],
+    [{ commitMs: 1_500 }, PATIENT],
+    [{ roundTripMs: 150 }, PATIENT],
+  ])("%o fails no call, and costs no lease", async (slowdown, changes) => {
+    const { slowRate, ...outcome } = await run(store, slowdown, changes);
+    expect(outcome).toMatchObject({ failedCalls: 0, lostLeases: 0 });
+    expect(slowRate).toBeGreaterThan(0.9 * LIGHT.callsPerSecond);
+  });
 
   test("twenty waiters don't cost the holder its lease while commits take 1.5 s", async () => {
-    const outcome = await run(store, { commitMs: 1_500 }, { waiters: 20, slowMs: 60_000 });
-    expect(outcome.lostLeases).toBe(0);
-    expect(outcome.failedCalls).toBeLessThanOrEqual(mayFail({ commitMs: 1_500 }));
+    const outcome = await run(store, { commitMs: 1_500 }, { ...PATIENT, waiters: 20, slowMs: 60_000 });
+    expect(outcome).toMatchObject({ failedCalls: 0, lostLeases: 0 });
   });
 
   test.each([400, 1_500])("a busy host outdoes a plain lock while commits take %i ms", async (commitMs) => {
@@ -89,7 +89,7 @@ describe.each(DURABLE)("on %s", (store) => {
   });
 
   test("commits of two seconds fail no call, and commits of four cost no default lease", async () => {
-    const changes = { holderTtlMs: undefined, slowMs: 90_000 };
+    const changes = { ...PATIENT, holderTtlMs: undefined, slowMs: 90_000 };
     expect(await run(store, { commitMs: 2_000 }, changes)).toMatchObject({ failedCalls: 0, lostLeases: 0 });
     expect((await run(store, { commitMs: 4_000 }, changes)).lostLeases).toBe(0);
   });
@@ -97,7 +97,10 @@ describe.each(DURABLE)("on %s", (store) => {
   test.each<Slowdown>([{ commitMs: 400 }, { roundTripMs: 150 }])(
     "300 calls at once get their locks within 30 seconds of %o, and other calls are served",
     async (slowdown) => {
-      const { burstWaitsMs, failedCalls, longestFirstWaitMs } = await run(store, slowdown, { burst: 300 });
+      const { burstWaitsMs, failedCalls, longestFirstWaitMs } = await run(store, slowdown, {
+        ...PATIENT,
+        burst: 300,
+      });
       expect(burstWaitsMs.filter((ms) => ms < 30_000)).toHaveLength(300);
       expect(failedCalls).toBe(0);
       expect(longestFirstWaitMs).toBeLessThan(8_000);
@@ -112,10 +115,7 @@ describe.each(DURABLE)("on %s", (store) => {
       changes,
     );
     expect(mostConnections).toBeLessThanOrEqual(3 * changes.hosts);
-    // A call may start its last attempt late in its five seconds.
-    expect(longestFirstWaitMs).toBeLessThan(9_000);
-    // When the stall ends, the calls that are waiting stay for their turn.
-    expect(longestWaitMs).toBeLessThan(15_000);
+    expect(Math.max(longestFirstWaitMs, longestWaitMs)).toBeLessThan(6_200);
   });
 
   test.runIf(store !== "mongodb")("while commits stall, a host occupies two connections", async () => {
@@ -123,7 +123,11 @@ describe.each(DURABLE)("on %s", (store) => {
   });
 
   test("a connection that is dropped while commits are slow is replaced before it costs a lease", async () => {
-    const outcome = await run(store, { commitMs: 1_500 }, { dropsConnections: true, holderTtlMs: undefined });
+    const outcome = await run(
+      store,
+      { commitMs: 1_500 },
+      { ...PATIENT, dropsConnections: true, holderTtlMs: undefined },
+    );
     expect(outcome.lostLeases).toBe(0);
     expect(outcome.slowRate).toBeGreaterThan(0.5 * LIGHT.callsPerSecond);
   });
@@ -145,13 +149,16 @@ describe.each(DEPLOYMENTS)("on $count of $store", ({ store, count }) => {
     expect(await run(store, { pauseMs: 3_000 }, { count })).toMatchObject({ failedCalls: 0, lostLeases: 0 });
   });
 
-  test.each([0, 500])("in an outage, a wait of %i ms ends after about five seconds", async (waitMs) => {
+  test.each([
+    [0, 5_250],
+    [500, 750],
+  ])("in an outage, a wait of %i ms ends within %i ms", async (waitMs, withinMs) => {
     const outcome = await run(
       store,
       { pauseMs: Infinity },
       { count, callsPerSecond: 50, waitMs, slowMs: 10_000 },
     );
-    expect(Math.max(outcome.longestFirstWaitMs, outcome.longestWaitMs)).toBeLessThan(5_500);
+    expect(Math.max(outcome.longestFirstWaitMs, outcome.longestWaitMs)).toBeLessThan(withinMs);
   });
 
   test("a dropped connection is replaced within about a second", async () => {
@@ -161,19 +168,35 @@ describe.each(DEPLOYMENTS)("on $count of $store", ({ store, count }) => {
   });
 });
 
-test("a Redis that moves far away is not taken for overloaded", async () => {
-  const { slowRate } = await run("redis", { roundTripMs: 1_500 }, BUSY);
-  expect(slowRate).toBeGreaterThan(0.9 * BUSY.callsPerSecond);
-});
+test.each<[StoreKind, Slowdown]>([
+  ["redis", { roundTripMs: 800 }],
+  ["redis", { roundTripMs: 1_500 }],
+  ["redis", { roundTripMs: 400, jitterMs: 400 }],
+  ["mysql", { roundTripMs: 700 }],
+])(
+  "a host on %s is no longer throttled a minute after its route has grown to %o",
+  async (store, slowdown) => {
+    const { slowRate } = await run(store, slowdown, { ...BUSY, adaptMs: 60_000 });
+    expect(slowRate).toBeGreaterThan((store === "mysql" ? 0.5 : 0.9) * BUSY.callsPerSecond);
+  },
+);
 
-test("a route that grows to 700 ms doesn't throttle a host on MySQL", async () => {
-  const changes = { ...BUSY, waitMs: 10_000, slowMs: 20_000 };
-  const outcomes = await overSeeds(5, (seed) => run("mysql", { roundTripMs: 700 }, { ...changes, seed }));
-  const [, , median] = outcomes.map(({ slowRate }) => slowRate).sort((a, b) => a - b);
-  expect(median).toBeGreaterThan(0.5 * BUSY.callsPerSecond);
-});
+describe.each(["mongodb", "durable redis"] as const)(
+  "on a server like %s whose reads wait for its commits",
+  (store) => {
+    test.each([400, 800, 1_500])(
+      "commits of %i ms are not taken for an overload for long",
+      async (commitMs) => {
+        const changes = { ...BUSY, holderTtlMs: undefined, adaptMs: 60_000 };
+        const { slowRate, lostLeases } = await run(store, { commitMs, readsWait: true }, changes);
+        expect(slowRate).toBeGreaterThan(0.9 * BUSY.callsPerSecond);
+        expect(lostLeases).toBe(0);
+      },
+    );
+  },
+);
 
-test("nor does a move stop a host that has more calls than its limit allows", async () => {
+test("a move doesn't stop a host that has more calls than its limit allows", async () => {
   const changes = { callsPerSecond: 100, waitMs: 10_000, adaptMs: 40_000, slowMs: 60_000 };
   expect((await run("redis", { roundTripMs: 1_500 }, changes)).slowRate).toBeGreaterThan(40);
 });

@@ -1,6 +1,6 @@
 /** More concurrent calls than the backends can answer within one deadline. */
 import { describe, expect, test } from "vitest";
-import { USUAL_LIMIT } from "../../../../../src/core/locker/wait/concurrency-limit.js";
+import { USUAL_LIMIT } from "../../../../../src/core/tuning/constants.js";
 import { createStage, startedClient, type Client } from "../stage.js";
 
 const CALLS = 4 * USUAL_LIMIT;
