@@ -1,6 +1,7 @@
 /**
  * Stores that send wake-ups: how soon the next waiter gets a released lock, and what happens if none arrive.
  */
+import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect } from "vitest";
 import type { Backend, BackendSession } from "../../src/core/store/backend.js";
 import type { Locker } from "../../src/core/api/locker.js";
@@ -62,6 +63,29 @@ function itHandsOver(store: StoreOfKind): void {
     lockerOn: async ({ locker }, use) => {
       await use((backend, system) => locker({ backends: [backend], ttlMs: TTL_MS, system }));
     },
+  });
+
+  test("a host that is 400 ms away gets its turn between two near ones", async ({
+    place,
+    lockerOn,
+    after,
+  }) => {
+    const proxy = await startTcpProxy({ targetPort: place.port });
+    after(() => proxy.close());
+    const far = lockerOn(place.backend(proxy.port));
+    await far.withLock("warm", () => undefined);
+    proxy.delayMs = 200;
+
+    const done = new AbortController();
+    const takeTurns = async (near: Locker): Promise<void> => {
+      while (!done.signal.aborted) await near.withLock("k", () => sleep(20));
+    };
+    const loops = [0, 1].map(() => takeTurns(lockerOn(place.backend(place.port))));
+    await eventually("they are taking turns", () => far.isLocked("k"));
+    const outcome = await far.withLock("k", { waitMs: WAIT_MS }, () => "granted").catch(String);
+    done.abort();
+    await Promise.all(loops);
+    expect(outcome).toBe("granted");
   });
 
   test("a released lock goes to the next waiter even if that waiter never polls", async ({

@@ -1,6 +1,6 @@
 /**
  * A called waiter tries at once, or slightly later if only some backends have called, so waits don't depend
- * on polling alone. Only processes that ran undisturbed are checked.
+ * on polling alone. Only processes that ran undisturbed, and waited for no survey, are checked.
  */
 import type { History, Violation } from "../history.js";
 

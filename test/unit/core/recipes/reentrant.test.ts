@@ -93,6 +93,19 @@ test("an inner call that waits for its sibling ends after waitMs, or with its si
   expect(client.events("acquireFailed")).toMatchObject([{ key: "a", reason: "held" }]);
 });
 
+test("an inner call doesn't report the key as held by its sibling if their lease has been lost", async () => {
+  const { stage, locker } = await start();
+  let late: Promise<number> | undefined;
+  const job = locker.withLock("a", REENTRANT, async () => {
+    const first = locker.withLock("a", REENTRANT, () => stage.time.sleep(2_000));
+    late = locker.withLock("a", { ...REENTRANT, waitMs: 1_500 }, ({ token }) => token);
+    for (const i of [0, 1, 2]) await stage.session(i).forceRelease("a");
+    await Promise.allSettled([first, late]);
+  });
+  expect(await stage.error(job)).toMatchObject({ code: "LEASE_LOST" });
+  expect(await late).toBeTypeOf("number");
+});
+
 test("a timer that outlives the job acquires the lock again", async () => {
   const { stage, locker } = await start();
   let later: Promise<number> | undefined;
