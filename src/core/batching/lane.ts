@@ -195,7 +195,7 @@ function keepingBatchesWhole(eventLoop: EventLoop): EventLoop {
  * True if the operations of a failed batch should be repeated separately, so that only the one that is to
  * blame fails.
  */
-function shouldSplit(error: unknown, onlyReads: boolean): boolean {
+export function shouldSplit(error: unknown, onlyReads: boolean): boolean {
   if (!(error instanceof BackendError)) return false;
   // One damaged record can make the server refuse the whole request. Unlike writes, reads are always safe to
   // repeat.

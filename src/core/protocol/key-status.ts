@@ -66,18 +66,17 @@ type Locked = Extract<KeySighting, { kind: "locked" }>;
 /** `seen` has one entry per backend. */
 export function keyStatus(seen: readonly KeySighting[], quorum: number): KeyStatus {
   const locks = seen.filter((each) => each.kind === "locked");
-  const owners = [...new Set(locks.map(({ owner }) => owner))];
+  const owners = locks.map(({ owner }) => owner).filter((owner, i, all) => all.indexOf(owner) === i);
   const holder = owners.find((owner) => ownedBy(locks, owner).length >= quorum);
 
   const mayHold = (owner: string | undefined): boolean => most(seen, owner) >= quorum;
-  const possible = new Set(owners.filter(mayHold));
-  const isUnknown = possible.size > 0 || mayHold(undefined);
-  const state = holder === undefined ? stateWithoutHolder(owners, isUnknown) : "held";
+  const state =
+    holder === undefined ? stateWithoutHolder(owners, [...owners, undefined].some(mayHold)) : "held";
   const held = holder === undefined ? undefined : ownedBy(locks, holder);
 
   const roleOf = (owner: string): LockRole => {
     if (owner === holder) return "holder";
-    if (state === "unknown" && possible.has(owner)) return "possible-holder";
+    if (state === "unknown" && mayHold(owner)) return "possible-holder";
     return state === "contended" ? "rival" : "orphan";
   };
 

@@ -27,6 +27,7 @@ export const metadataCases: readonly ConformanceCase[] = [
         await checkRejects("an extend that may heal", MISMATCH, heal);
         await checkRejects("a request for the status", MISMATCH, session.status());
         await checkRejects("a peek", MISMATCH, session.peek());
+        await checkRejects("a peek at a key", MISMATCH, session.peekAtKeys([stage.key]));
         await checkRejects("a manual quarantine", MISMATCH, session.quarantine());
       }
       await stage.shows({ owner: undefined, counter: 0n });
@@ -49,6 +50,17 @@ export const metadataCases: readonly ConformanceCase[] = [
       const peek = await session.peek();
       checkSame("the peek during a quarantine", peek.kind, "quarantined");
       checkSame("who answers", peek.identity, (await session.status()).identity);
+      await putInService(context, session);
+    },
+    async "a read-only read of a key shows the metadata record too"(stage, context) {
+      const { session, key } = stage;
+      await stage.grant(ALICE);
+      const { records, ...status } = await session.peekAtKeys([key]);
+      checkSame("the owner", records[0]?.lock?.owner, ALICE);
+      checkSame("the status", status, await session.status());
+
+      await session.quarantine();
+      checkSame("the status during a quarantine", (await session.peekAtKeys([key])).kind, "quarantined");
       await putInService(context, session);
     },
     async "a new stamp takes effect in every open session, and keeps the locks"(stage, context) {

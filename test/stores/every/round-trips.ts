@@ -1,6 +1,7 @@
-/** How many round trips a lock and its release take. */
+/** How many round trips a lock, its release and a read take. */
 import { expect, onTestFinished, vi } from "vitest";
-import type { BackendSession } from "../../../src/core/store/backend.js";
+import { createLocker } from "../../../src/core/api/create-locker.js";
+import type { Backend, BackendSession } from "../../../src/core/store/backend.js";
 import { ALICE, grant, putInService } from "../../tools/kit.js";
 import type { TcpProxy } from "../../tools/servers/tcp-proxy.js";
 
@@ -35,4 +36,25 @@ export async function expectRoundTrips(
   expect({ acquire: await proxy.roundTripsOf(acquire), release: await proxy.roundTripsOf(release) }).toEqual(
     expected,
   );
+}
+
+/** Fails unless `isLocked` and `getHolder` take one round trip through `proxy`, on a free key and a held one. */
+export async function expectReadRoundTrips(backend: Backend, proxy: TcpProxy): Promise<void> {
+  await using locker = createLocker({ backends: [backend] });
+  locker.on("warning", () => undefined);
+  await locker.admin.bootstrap();
+  await (await locker.acquire("held", { ttlMs: 30_000, keepAlive: false })).detach();
+  expect(await locker.isLocked("held")).toBe(true);
+
+  proxy.delayMs = DELAY_MS;
+  const reads = {
+    free: () => expect(locker.isLocked("free")).resolves.toBe(false),
+    held: () => expect(locker.isLocked("held")).resolves.toBe(true),
+    noHolder: () => expect(locker.getHolder("free")).resolves.toBeUndefined(),
+    holder: () => expect(locker.getHolder("held")).resolves.toBeDefined(),
+  };
+  const counts: Record<string, number> = {};
+  for (const [name, read] of Object.entries(reads)) counts[name] = await proxy.roundTripsOf(read);
+  // A transaction on etcd can't read how long the lock's lease has left.
+  expect(counts).toEqual({ free: 1, held: 1, noHolder: 1, holder: backend.kind === "etcd" ? 2 : 1 });
 }

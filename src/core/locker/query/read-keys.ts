@@ -2,51 +2,76 @@
  * Reads the records of keys without writing anything, and works out how far each backend's reply can be
  * trusted.
  */
+import type { BackendError } from "../../errors/errors.js";
 import type { KeySighting } from "../../protocol/key-status.js";
 import type { KeyRecord, PeekReply } from "../../store/backend.js";
+import { shouldSplit } from "../../batching/lane.js";
 import type { LockerCore } from "../core.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
-import { isUnreachable } from "../status/classify.js";
 import { sightingOf } from "./holders.js";
-import { peekAt, query, type Answer } from "./query.js";
+import { peekAt, portionsOf, query, type Answer } from "./query.js";
 
-/** One backend's record of a key, and its status just afterwards. */
+/**
+ * One backend's record of a key, and its status from the same read. An earlier status wouldn't do. Suppose A
+ * said that it is in service, and then lost its data before the key was read. A key that is held would look
+ * free, on a server that seems to have lost nothing. `Store.read` rules that out within one read.
+ */
 export type Reading = Answer<{ readonly record: KeyRecord; readonly status: PeekReply }>;
 
 export interface KeysRead {
+  /** A fault unless the backend has answered for all keys, apart from those with a fault of their own. */
   readonly status: Answer<PeekReply>;
   /** In the order of the keys. */
   readonly readings: readonly Reading[];
 }
 
-/** Reads some keys on one backend. Rejects only with `CLOSED`. @internal */
+interface ReadOptions {
+  /** See `Requester.ignoresExpiry`. */
+  readonly ignoresExpiry?: boolean;
+}
+
+/**
+ * Reads some keys on one backend, in as few requests as its store allows, all at once. Rejects only with
+ * `CLOSED`. @internal
+ */
 export async function readKeys(
   core: LockerCore,
   endpoint: Endpoint,
   keys: readonly string[],
+  { ignoresExpiry = false }: ReadOptions = {},
 ): Promise<KeysRead> {
-  const records = await Promise.all(
-    keys.map((key) => query(core, endpoint, (session, requester) => session.inspect(key, requester))),
-  );
+  async function readInPortions(all: readonly string[], size: number): Promise<readonly Reading[]> {
+    const portions = await Promise.all([...portionsOf(all, size)].map(readTogether));
+    return ([] as readonly Reading[]).concat(...portions);
+  }
 
-  // The status is read last. Suppose A said that it is in service, and then lost its data before the key was
-  // read. A key that is held would look free, on a server that seems to have lost nothing.
-  const status = silenceAmong(records) ?? (await peekAt(core, endpoint));
+  async function readTogether(some: readonly string[]): Promise<readonly Reading[]> {
+    const answer = await query(core, endpoint, (session, requester) =>
+      session.peekAtKeys(some, { ignoresExpiry, ...requester }),
+    );
+    if (answer.kind === "reply") {
+      const status = answer.reply;
+      return status.records.map((record) => ({ kind: "reply", reply: { record, status } }));
+    }
+    return some.length > 1 && mayConcernOneKey(answer.error)
+      ? readInPortions(some, 1)
+      : some.map(() => answer);
+  }
 
-  const readings = records.map((record): Reading => {
-    if (status.kind === "fault") return status;
-    if (record.kind === "fault") return record;
-    return { kind: "reply", reply: { record: record.reply, status: status.reply } };
-  });
-  return { status, readings };
+  const readings = await readInPortions(keys, endpoint.maxPeekedKeys);
+  return { status: statusAmong(readings) ?? (await peekAt(core, endpoint)), readings };
 }
 
-/** A backend that has answered none of the reads isn't worth a second timeout. */
-function silenceAmong(records: readonly Answer<KeyRecord>[]): Answer<never> | undefined {
-  const silences = records
-    .filter((each) => each.kind === "fault")
-    .filter(({ error }) => isUnreachable(error.code));
-  return silences.length === records.length ? silences[0] : undefined;
+/** Undefined if each key has a fault that may be its own. */
+function statusAmong(readings: readonly Reading[]): Answer<PeekReply> | undefined {
+  const shown =
+    readings.find((each) => each.kind === "fault" && !mayConcernOneKey(each.error)) ??
+    readings.find((each) => each.kind === "reply");
+  return shown?.kind === "reply" ? { kind: "reply", reply: shown.reply.status } : shown;
+}
+
+function mayConcernOneKey(error: BackendError): boolean {
+  return shouldSplit(error, true);
 }
 
 /** The argument of `keyStatus`, from one counted reading per endpoint, if it has arrived. @internal */

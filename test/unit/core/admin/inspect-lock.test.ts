@@ -63,6 +63,5 @@ test("reads only the key itself if it is too long to name a semaphore", async ()
     state: "free",
     permits: [],
   });
-  // The other read is for the metadata record.
-  expect(reads() - before).toBe(2);
+  expect(reads() - before).toBe(1);
 });

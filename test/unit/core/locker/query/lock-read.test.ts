@@ -40,12 +40,12 @@ test("names the holder, its token, its start and the time that remains", async (
   expect(writesOf(page)).toBe(0);
 });
 
-test("reads the key and the metadata record once on each backend", async () => {
+test("reads the key and the metadata record in one request to each backend", async () => {
   const { stage } = await startedStage();
   const { locker, links } = stage.client();
   await stage.wait(locker.isLocked("k"));
   await stage.time.advance(100);
-  expect(links.map(({ calls }) => calls.read)).toEqual([2, 2, 2]);
+  expect(links.map(({ calls }) => calls.read)).toEqual([1, 1, 1]);
 });
 
 test("sees a leader, a detached long lock and a permit's own key, but not the name of a semaphore", async () => {
@@ -108,7 +108,7 @@ test("doesn't guess which of two owners has the vote of a dead backend", async (
   expect((await stage.error(locker.getHolder("k"))).message).toContain("name different owners");
 });
 
-test("doesn't trust a backend that loses its data between the two requests", async () => {
+test("doesn't trust a backend that loses its data while the request is on its way", async () => {
   const stage = createStage();
   const [first] = stage.memoryBackends;
   const editor = await startedClient(stage);
