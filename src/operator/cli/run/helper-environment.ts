@@ -10,9 +10,12 @@ const PLUG_AND_PLAY_HOOK =
 /**
  * Removes `NODE_OPTIONS`, since flags such as `--inspect` or a tracer's hooks are meant for the application.
  * Yarn's hooks stay: under Plug'n'Play this package is a zip file, which Node cannot read without them.
+ *
+ * Also removes `NODE_EXTRA_CA_CERTS`. A helper opens no connection, and reading a system's bundle of
+ * certificates can double the time that Node takes to start.
  */
 export function helperEnvironment(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
-  const { NODE_OPTIONS: options = "", ...others } = env;
+  const { NODE_OPTIONS: options = "", NODE_EXTRA_CA_CERTS: _, ...others } = env;
   const hooks = options.match(PLUG_AND_PLAY_HOOK);
   return hooks === null ? others : { ...others, NODE_OPTIONS: hooks.join(" ") };
 }

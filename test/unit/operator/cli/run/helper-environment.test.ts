@@ -11,3 +11,7 @@ test.each([
 ])("of NODE_OPTIONS=%s, a helper keeps %s", (given, kept) => {
   expect(helperEnvironment({ NODE_OPTIONS: given, TZ: "UTC" })).toEqual({ NODE_OPTIONS: kept, TZ: "UTC" });
 });
+
+test("a helper loads no extra certificates", () => {
+  expect(helperEnvironment({ NODE_EXTRA_CA_CERTS: "/ca.pem", TZ: "UTC" })).toEqual({ TZ: "UTC" });
+});
