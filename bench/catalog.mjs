@@ -3,6 +3,8 @@
  */
 export const CASES = {
   latency: { file: "latency", about: "what a free lock adds to a request, beside other libraries" },
+  network: { file: "latency", about: "the same on three Redis servers, with a round trip of 1 ms" },
+  features: { file: "features", about: "every feature and the CLI at two sizes, beside an alternative" },
   startup: { file: "latency", about: "the first lock and the memory of a new process" },
   traffic: { file: "traffic", about: "waits and refusals on busy locks of each kind" },
   faults: { file: "faults", about: "latency while one of three servers is slow or down" },

@@ -11,7 +11,7 @@ const MAX = { durationMs: 600_000, rate: 10_000, callers: 1_000, keys: 100_000, 
 
 export const USAGE = `Usage:
   npm run -s bench -- --backend URL ...   measure your own servers
-  npm run -s bench                        compare lock libraries (about four minutes)
+  npm run -s bench                        compare lock libraries (about five minutes)
   npm run -s bench -- CASE ...            measure tables from the docs
 
 Keep the -s. Without it, npm echoes your arguments to stdout, and may show a password.

@@ -18,7 +18,7 @@ const RESULTS = fileURLToPath(new URL("results.json", import.meta.url));
 
 export async function runComparison({ quick }) {
   exitOnSignals();
-  console.error("Comparing lock libraries on temporary servers, which takes about four minutes.");
+  console.error("Comparing lock libraries on temporary servers, which takes about five minutes.");
   console.error("To measure your own servers instead, see npm run bench -- --help");
   const { COMPARISON } = await import("./comparison.mjs");
   const tools = await createTools({ quick });

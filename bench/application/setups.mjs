@@ -1,10 +1,12 @@
 /** The servers that an application locks on, and the locks that it might use there instead of ours. */
 import { openLocker } from "../../dist/lib/config/index.js";
 import { COMMAND_TIMEOUT_MS, LIBRARIES, MUTEX, OURS } from "../libraries.mjs";
+import { startNetwork } from "../network/start-network.mjs";
 import { ADVISORY, BARE_MAJORITY, ETCD3, LEASE_ROW, VERROU } from "./locks.mjs";
 
 export const SETUPS = {
   "three Redis": { kinds: ["redis", "redis", "redis"], locks: LIBRARIES },
+  "three Redis, 1 ms away": { kinds: ["redis", "redis", "redis"], locks: LIBRARIES, roundTripMs: 1 },
   "three Redis, one hung": {
     kinds: ["redis", "redis", "redis"],
     locks: [OURS, "redlock", "redis-semaphore"],
@@ -35,11 +37,15 @@ const START = {
  * @param {import("../tools.mjs").Tools} tools
  */
 export async function startSetup(setup, tools) {
-  const { kinds, hangs = false } = SETUPS[setup];
+  const { kinds, hangs = false, roundTripMs } = SETUPS[setup];
   const running = await Promise.all(kinds.map((kind) => START[kind](tools)));
-  const servers = running.map(({ url }, i) => ({ kind: kinds[i], url }));
+  const urls =
+    roundTripMs === undefined
+      ? running.map(({ url }) => url)
+      : await startNetwork(running, roundTripMs, tools);
+  const servers = urls.map((url, i) => ({ kind: kinds[i], url }));
 
-  const locker = await openLocker({ file: false, env: {}, backends: running.map(({ url }) => url) });
+  const locker = await openLocker({ file: false, env: {}, backends: urls });
   await locker.admin.bootstrap();
   await locker.withLock("first", () => undefined);
   await locker.close();

@@ -6,6 +6,7 @@ import { counted } from "../tools.mjs";
 
 /** @typedef {import("../tools.mjs").Tools} Tools */
 
+const LOCAL_SETUPS = Object.keys(SETUPS).filter((name) => SETUPS[name].roundTripMs === undefined);
 const CALLERS = [1, 32, 128];
 const WORK_MS = 20;
 const TURN_MS = 300;
@@ -27,8 +28,13 @@ const LATENCY_COLUMNS = [
 export async function latency(tools) {
   return {
     columns: ["servers", ...LATENCY_COLUMNS],
-    rows: await onSetups(Object.keys(SETUPS), measureLatency, tools),
+    rows: await onSetups(LOCAL_SETUPS, measureLatency, tools),
   };
+}
+
+/** Like {@link latency}, for servers that aren't on the same host. @param {Tools} tools */
+export function network(tools) {
+  return latencyOn("three Redis, 1 ms away", tools);
 }
 
 /**
@@ -42,7 +48,7 @@ export async function latencyOn(setup, tools) {
 /** @param {Tools} tools @returns {Promise<import("../tools.mjs").Table>} */
 export async function startup(tools) {
   const figures = ["first lock, ms", "CPU time, ms", "memory, MB", "after a long job, MB"];
-  const healthy = Object.keys(SETUPS).filter((name) => !SETUPS[name].hangs);
+  const healthy = LOCAL_SETUPS.filter((name) => !SETUPS[name].hangs);
   return { columns: ["servers", "lock", ...figures], rows: await onSetups(healthy, measureStartup, tools) };
 }
 

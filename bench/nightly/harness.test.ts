@@ -12,6 +12,8 @@ import { eventually } from "../../test/tools/kit.js";
 import { freePort } from "../../test/tools/servers/free-port.js";
 import { describeWithAllServers, describeWithServer } from "../../test/tools/servers/needs.js";
 import type { RunningRedis } from "../../test/tools/servers/redis-server.js";
+import { FEATURES } from "../features/catalog.mjs";
+import { LIBRARIES } from "../libraries.mjs";
 
 const main = fileURLToPath(new URL("../run.mjs", import.meta.url));
 const RESULTS = new URL("../results.json", import.meta.url);
@@ -202,6 +204,20 @@ await describeWithAllServers(
   ["redis-7", "etcd-3.5", "memcached-1.6.38", "postgres", "mariadb"],
   "on its own servers",
   () => {
+    test("times every feature at both sizes, beside its alternative", async ({ bench }) => {
+      const run = bench([], "features --quick");
+      expect(await run.exited, run.stderr()).toBe(0);
+      const rows = run.stdout().match(/^.+ [\d,]+ and [\d,]+ .+( +[\d,.]+){4} *$/gm) ?? [];
+      expect(rows.map((row) => row.split("  ")[0])).toEqual(Object.keys(FEATURES));
+    });
+
+    test("measures every library over the network", async ({ bench }) => {
+      const run = bench([], "network --quick");
+      expect(await run.exited, run.stderr()).toBe(0);
+      const rows = [...run.stdout().matchAll(/^1 +(\S+) +([\d.]+)/gm)];
+      expect(rows.map(([, library]) => library)).toEqual(LIBRARIES);
+    });
+
     test("prints a run on a busy machine, but refuses to save it", async ({ bench }) => {
       const before = saved();
       const hogs = cpus().map(() => new Worker("for (;;);", { eval: true }));
