@@ -14,14 +14,15 @@ import { scanEverywhere, setEverywhere } from "./bare.mjs";
  * @property {readonly import("ioredis").Redis[]} clients
  * @property {import("pg").Pool} [pool]
  * @property {() => Promise<import("../../dist/lib/index.js").Locker>} newLocker
- * @property {(options?: import("../libraries.mjs").Options) => Promise<import("../libraries.mjs").Library>} newPeer
+ * @property {(options?: object) => Promise<import("../libraries.mjs").Library>} newPeer
  */
 
 /**
  * `ours` and `theirs` prepare the servers, in that order, and resolve to the operation that is timed. It
  * rejects unless it has the outcome that the feature's name says. `rival` is a library if `newPeer` is used.
  * @typedef {(scene: Scene) => Promise<() => Promise<unknown>>} Side
- * @typedef {{ size: number, unit: string, rival: string, needsPostgres?: true, ours: Side, theirs: Side }} Feature
+ * @typedef {{ size: number, unit: string, rival: string, needsPostgres?: true,
+ *   ours: Side, theirs: Side }} Feature
  */
 
 const CLI = fileURLToPath(new URL("../../dist/bin/main.js", import.meta.url));

@@ -38,7 +38,7 @@ export async function expectRoundTrips(
   );
 }
 
-/** Fails unless `isLocked` and `getHolder` take one round trip through `proxy`, on a free key and a held one. */
+/** Fails unless `isLocked` and `getHolder` take one round trip through `proxy`, on free and held keys. */
 export async function expectReadRoundTrips(backend: Backend, proxy: TcpProxy): Promise<void> {
   await using locker = createLocker({ backends: [backend] });
   locker.on("warning", () => undefined);

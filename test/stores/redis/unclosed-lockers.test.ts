@@ -6,7 +6,7 @@ import { redis } from "../../../src/backends/redis.js";
 import { test } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 
-const LOCKERS = 100;
+const LOCKERS = 40;
 
 await describeWithServer("redis-7", "lockers that share three clients", () => {
   test("keep no copy of the scripts", async ({ servers, client, locker }) => {

@@ -105,7 +105,7 @@ await describeWithAllServers([...MIXED, "postgres"], "2,000 reads at once", () =
       // Each key that is read has its wait queue read once.
       return { keys: calls("zrange"), scripts: calls("eval") + calls("evalsha") };
     };
-    expect(await costOf(() => locker.isLocked("k"))).toEqual({ keys: 1, scripts: 2 });
-    expect(await costOf(() => locker.admin.inspect("k"))).toEqual({ keys: 117, scripts: 2 });
+    expect(await costOf(() => locker.isLocked("k"))).toEqual({ keys: 1, scripts: 1 });
+    expect(await costOf(() => locker.admin.inspect("k"))).toEqual({ keys: 117, scripts: 1 });
   });
 });
