@@ -107,16 +107,24 @@ export function listKeys(
     }
   }
 
+  function firstSeen(pages: readonly (readonly string[])[]): readonly string[] {
+    const fresh: string[] = [];
+    for (const page of pages) {
+      for (const key of page) {
+        if (!seen.has(key)) fresh.push(key);
+        seen.add(key);
+      }
+    }
+    return fresh;
+  }
+
   async function* reports(): AsyncGenerator<KeyReport, void, undefined> {
     await awaitConnections(core, "quorum", signal);
     await queued(noteIncarnations);
 
     while (parts.some(isOpen)) {
       const pages = await queued(() => Promise.all(parts.map(nextPage)));
-      const fresh = [...new Set(pages.flat())].filter((key) => !seen.has(key));
-      for (const key of fresh) seen.add(key);
-
-      for (const some of portionsOf(fresh)) {
+      for (const some of portionsOf(firstSeen(pages))) {
         const found = await queued(() => inspectKeys(core, some, silent));
         noteSilent();
         for (const report of found) {
