@@ -185,7 +185,7 @@ export const STAMP_BUGS: readonly StampBug[] = [
   },
   {
     without: "a server that is listed twice is detected",
-    edits: [edit(SERVERS, "other.index < each.index", "false")],
+    edits: [edit(SERVERS, ".slice(0, index).find(isSame)", ".slice(0, 0).find(isSame)")],
     incident: "a server is listed twice under a pinned id",
     harm: TWO_HOLDERS,
   },

@@ -8,7 +8,8 @@
 import { InvalidOptionError, NoQuorumError, type VoteReport } from "../errors/errors.js";
 import { FORCE_INIT } from "../errors/remedies.js";
 import { optionNames, rejectUnknownOptions } from "../errors/validate.js";
-import type { LockerCore } from "../locker/core.js";
+import type { WithSystem, WithSettings, WithReporter, WithLifecycle } from "../locker/parts.js";
+import type { WithServers } from "../locker/servers/servers.js";
 import { awaitConnections } from "../locker/query/await-connections.js";
 import { expectedVote, completeVotes } from "../locker/status/availability.js";
 import { peekAt } from "../locker/query/query.js";
@@ -42,7 +43,7 @@ const NAME = "(bootstrap)";
 
 /** See `Admin.bootstrap`. @internal */
 export async function bootstrapAll(
-  core: LockerCore,
+  core: WithSystem & WithSettings & WithReporter & WithLifecycle & WithServers,
   options: BootstrapOptions = {},
 ): Promise<BootstrapReport> {
   rejectUnknownOptions(options, OPTIONS, "the options of bootstrap");

@@ -1,6 +1,7 @@
 /** The steps of a manual repair: check the servers, send the change to each, and count the confirmations. */
 import { NoQuorumError, type VoteReport } from "../errors/errors.js";
-import type { LockerCore } from "../locker/core.js";
+import type { WithSystem, WithSettings, WithReporter, WithLifecycle } from "../locker/parts.js";
+import type { WithServers } from "../locker/servers/servers.js";
 import type { Endpoint } from "../locker/endpoint/endpoint.js";
 import { voteReport } from "../locker/endpoint/vote-report.js";
 import { awaitConnections } from "../locker/query/await-connections.js";
@@ -9,11 +10,13 @@ import { isEnough } from "../protocol/quorum.js";
 import { elapsedMs } from "../protocol/time.js";
 import type { BackendSession, Requester } from "../store/backend.js";
 
+type Parts = WithSystem & WithSettings & WithReporter & WithLifecycle & WithServers;
+
 /**
  * Runs `read`, which must ask each backend for its status. Rejects with `DEPLOYMENT_MISMATCH` or
  * `SAME_BACKEND`, because another list's servers aren't ours to change. @internal
  */
-export async function readOwnServers<T>(core: LockerCore, read: () => Promise<T>): Promise<T> {
+export async function readOwnServers<T>(core: Parts, read: () => Promise<T>): Promise<T> {
   await awaitConnections(core, "all");
   const result = await read();
   const problem = core.servers.problem();
@@ -26,7 +29,7 @@ export async function readOwnServers<T>(core: LockerCore, read: () => Promise<T>
  * @internal
  */
 export function changeEverywhere<T>(
-  core: LockerCore,
+  core: Parts,
   call: (session: BackendSession, requester: Requester) => Promise<T>,
   counted: (answer: Answer<T>, endpoint: Endpoint) => Answer<T> = (answer) => answer,
 ): Promise<readonly { readonly answer: Answer<T>; readonly vote: VoteReport }[]> {
@@ -44,7 +47,7 @@ export function changeEverywhere<T>(
 
 /** Throws `NO_QUORUM` unless a quorum has confirmed. @internal */
 export function requireQuorum(
-  core: LockerCore,
+  core: Parts,
   { key, votes }: { readonly key: string; readonly votes: readonly VoteReport[] },
   nextStep: string,
 ): void {

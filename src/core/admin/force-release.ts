@@ -7,7 +7,8 @@
  */
 import { formatValue, InvalidOptionError, type BackendError } from "../errors/errors.js";
 import { optionNames, rejectUnknownOptions } from "../errors/validate.js";
-import type { LockerCore } from "../locker/core.js";
+import type { WithSystem, WithSettings, WithReporter, WithLifecycle } from "../locker/parts.js";
+import type { WithServers } from "../locker/servers/servers.js";
 import { ownerHash } from "../locker/report/events.js";
 import { checkToken } from "../options/checks.js";
 import { changeEverywhere, readOwnServers, requireQuorum } from "./change-everywhere.js";
@@ -46,7 +47,7 @@ const OPTIONS = optionNames<ForceReleaseOptions>({ token: true, shown: true });
 
 /** @internal */
 export async function forceRelease(
-  core: LockerCore,
+  core: WithSystem & WithSettings & WithReporter & WithLifecycle & WithServers,
   key: string,
   options: ForceReleaseOptions,
 ): Promise<ForceReleaseReport> {

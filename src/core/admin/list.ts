@@ -4,7 +4,8 @@
  * A held lock is on a quorum of q backends. So the result includes every held lock if `n - q + 1` backends
  * that have lost no data list all of their keys.
  */
-import type { LockerCore } from "../locker/core.js";
+import type { WithSystem, WithSettings, WithReporter, WithLifecycle } from "../locker/parts.js";
+import type { WithServers } from "../locker/servers/servers.js";
 import type { PeekReply } from "../store/backend.js";
 import { BackendError } from "../errors/errors.js";
 import type { ResolvedList } from "../options/calls.js";
@@ -64,7 +65,7 @@ interface Listed {
 
 /** Sends no requests until it is iterated. The iteration rejects with `CLOSED` or `ABORTED`. @internal */
 export function listKeys(
-  core: LockerCore,
+  core: WithSystem & WithSettings & WithReporter & WithLifecycle & WithServers,
   queue: ReadQueue,
   { prefix, limit, signal }: ResolvedList,
 ): KeyListing {

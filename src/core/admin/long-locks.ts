@@ -1,6 +1,7 @@
 /** Finds the locks that would outlast the pause of `change-servers`. */
 import { BackendError } from "../errors/errors.js";
-import type { LockerCore } from "../locker/core.js";
+import type { WithSystem, WithSettings, WithLifecycle } from "../locker/parts.js";
+import type { WithServers } from "../locker/servers/servers.js";
 import type { Endpoint } from "../locker/endpoint/endpoint.js";
 import { keysOn, portionsOf, query } from "../locker/query/query.js";
 import { labelOf } from "../protocol/owner.js";
@@ -23,7 +24,7 @@ interface LongLocks {
 
 /** It ignores stamps, since the locks belong to the old list. @internal */
 export async function findLongLocks(
-  core: LockerCore,
+  core: WithSystem & WithSettings & WithLifecycle & WithServers,
   endpoints: readonly Endpoint[],
   longerThanMs: number,
 ): Promise<LongLocks> {

@@ -1,4 +1,7 @@
-/** The parts of a locker that exist before its backends are opened. */
+/**
+ * The parts of a locker that exist before its backends are opened. A file names those that it uses, so its
+ * imports show what it may touch. `core.ts` lists the others.
+ */
 import type { ResolvedOptions } from "../options/locker.js";
 import type { System } from "../protocol/time.js";
 import type { ClockBounds } from "../protocol/validity.js";
@@ -6,12 +9,14 @@ import type { Reporter } from "./report/reporter.js";
 import type { Drain } from "./drain.js";
 import type { InterruptionSource } from "./time/interruption.js";
 
-export interface LockerParts {
+/** Clocks, timers and randomness. */
+export interface WithSystem {
+  readonly system: System;
+}
+
+/** The options, and the limits that follow from them. */
+export interface WithSettings {
   readonly resolved: ResolvedOptions;
-  readonly closing: InterruptionSource;
-  /** Fires when the locker stops starting runs and leaders, which is before `closing` or at the same time. */
-  readonly draining: InterruptionSource;
-  readonly drain: Drain;
   readonly quorum: number;
   readonly clockBounds: ClockBounds;
   /**
@@ -25,8 +30,17 @@ export interface LockerParts {
   readonly timeLimitMs: (ttlMs: number) => number;
   /** For how long a try repeats attempts that bring no clear answer. */
   readonly tryMs: number;
-  readonly system: System;
+}
+
+export interface WithReporter {
   readonly reporter: Reporter;
   /** True if a person is probably watching this process. */
   readonly isOnTerminal: boolean;
+}
+
+export interface WithLifecycle {
+  readonly closing: InterruptionSource;
+  /** Fires when the locker stops starting runs and leaders, which is before `closing` or at the same time. */
+  readonly draining: InterruptionSource;
+  readonly drain: Drain;
 }

@@ -9,14 +9,15 @@
 import type { ClockReading } from "./time.js";
 
 /**
- * How long a freed key is reserved for the first waiter, unless its ticket asks for longer. It is enough for a
- * wake-up and an acquire on nearby servers. It is also how long a dead waiter delays the others.
+ * How long a freed key is reserved for the first waiter, unless its ticket asks for longer. It is enough for
+ * a wake-up and an acquire on nearby servers. It is also how long a dead waiter delays the others.
  */
 export const RESERVATION_MS = 100;
 /**
- * A ticket asks for a longer reservation in its id: after the nine digits that name its locker come a 0 and the
- * milliseconds, in four digits. Other ids go on with a counter, which never begins with 0. A client that doesn't
- * know this layout just reserves the key for the usual time. `queue.lua` and PostgreSQL's statements read it too.
+ * A ticket asks for a longer reservation in its id: after the nine digits that name its locker come a 0 and
+ * the milliseconds, in four digits. Other ids go on with a counter, which never begins with 0. A client that
+ * doesn't know this layout just reserves the key for the usual time. `queue.lua` and PostgreSQL's statements
+ * read it too.
  */
 const LONGER_RESERVATION = /^\d{9}0(\d{4})/;
 /** The upper bound for a reservation, even if a server with a different clock wrote it. */
@@ -52,7 +53,10 @@ export interface StoredQueue {
 
 /** A waiter's place in the wait queue of a key. See `BackendSession.watch`. */
 export interface Ticket {
-  /** Digits that identify the waiter on all backends; see {@link ticketId}. The smaller id breaks a tie in `since`. */
+  /**
+   * Digits that identify the waiter on all backends; see {@link ticketId}. The smaller id breaks a tie in
+   * `since`.
+   */
   readonly id: string;
   /** When the wait began, in microseconds of hybrid time. The earliest goes first. */
   readonly since: bigint;
@@ -63,7 +67,10 @@ export interface Ticket {
   readonly waitsMs: number;
 }
 
-/** `locker` is a number in [0, 1) that is the same for all tickets of a locker, and `serial` counts them from 1. */
+/**
+ * `locker` is a number in [0, 1) that is the same for all tickets of a locker, and `serial` counts them from
+ * 1.
+ */
 export function ticketId(locker: number, serial: number, reservationMs: number): string {
   const name = String(Math.floor(locker * 1e9)).padStart(9, "0");
   const longer = String(Math.min(Math.ceil(reservationMs), 9_999)).padStart(5, "0");

@@ -1,9 +1,9 @@
 /**
  * How each operation changes the record of one key on one backend.
  *
- * `session/session.ts` applies these functions between a read and a compare-and-swap. A store with a fast path,
- * such as a Lua script or a single SQL statement, repeats the rules in its own language. The conformance
- * suite checks both.
+ * `session/session.ts` applies these functions between a read and a compare-and-swap. A store with a fast
+ * path, such as a Lua script or a single SQL statement, repeats the rules in its own language. The
+ * conformance suite checks both.
  *
  * The lock is that of single-instance Redlock (Sanfilippo, "Distributed Locks with Redis"): a unique owner,
  * an expiry, and an owner check on release. The counter plays the role of Chubby's lock generation number

@@ -1,6 +1,6 @@
 /**
- * The highest recent value of a measurement. A slow reply counts in full at once, and is forgotten gradually. The
- * locker uses it to tell when a vote is overdue, and the adapters to tell when a connection is.
+ * The highest recent value of a measurement. A slow reply counts in full at once, and is forgotten gradually.
+ * The locker uses it to tell when a vote is overdue, and the adapters to tell when a connection is.
  */
 export class DecayingPeak {
   readonly #halfLife: number;

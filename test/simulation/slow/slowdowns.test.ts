@@ -51,8 +51,9 @@ async function overSeeds<T>(count: number, runWorld: (seed: number) => Promise<T
 
 describe.each(DURABLE)("on %s", (store) => {
   /**
-   * Without a fast path, an attempt reads before it writes, and on MySQL it takes two turns on one connection. Beside
-   * other attempts and commits of 1.5 s, that may not fit into the five seconds of a try. So these calls wait.
+   * Without a fast path, an attempt reads before it writes, and on MySQL it takes two turns on one
+   * connection. Beside other attempts and commits of 1.5 s, that may not fit into the five seconds of a try.
+   * So these calls wait.
    */
   const PATIENT = { waitMs: store === "postgres" ? 0 : undefined };
 

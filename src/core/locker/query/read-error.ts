@@ -7,7 +7,8 @@ import {
 } from "../../errors/errors.js";
 import type { Explanation } from "../../errors/main-cause.js";
 import { elapsedMs, type Instant } from "../../protocol/time.js";
-import type { LockerCore } from "../core.js";
+import type { WithSystem } from "../parts.js";
+import type { WithServers } from "../servers/servers.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
 import { voteReport } from "../endpoint/vote-report.js";
 import type { Reading } from "./read-keys.js";
@@ -23,7 +24,7 @@ const NOT_STARTED = "a quarantine only starts with the next attempt to lock";
 
 /** `readings` has one entry per endpoint. */
 export function readError(
-  { endpoints, servers, system }: LockerCore,
+  { endpoints, servers, system }: WithSystem & WithServers,
   readings: readonly (Reading | undefined)[],
   { key, startedAt, known }: FailedRead,
 ): QuorumLockError {

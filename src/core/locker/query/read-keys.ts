@@ -6,7 +6,8 @@ import type { BackendError } from "../../errors/errors.js";
 import type { KeySighting } from "../../protocol/key-status.js";
 import type { KeyRecord, PeekReply } from "../../store/backend.js";
 import { shouldSplit } from "../../batching/lane.js";
-import type { LockerCore } from "../core.js";
+import type { WithSystem, WithSettings, WithLifecycle } from "../parts.js";
+import type { WithServers } from "../servers/servers.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
 import { sightingOf } from "./holders.js";
 import { peekAt, portionsOf, query, type Answer } from "./query.js";
@@ -35,7 +36,7 @@ interface ReadOptions {
  * `CLOSED`. @internal
  */
 export async function readKeys(
-  core: LockerCore,
+  core: WithSystem & WithSettings & WithLifecycle & WithServers,
   endpoint: Endpoint,
   keys: readonly string[],
   { ignoresExpiry = false }: ReadOptions = {},

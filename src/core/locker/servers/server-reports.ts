@@ -4,15 +4,17 @@ import { LEAVE_CACHE } from "../../errors/remedies.js";
 import { isAfterEviction } from "../../protocol/metadata.js";
 import type { Quarantined } from "../../store/backend.js";
 import type { Endpoint, ServerReply } from "../endpoint/endpoint.js";
-import type { LockerParts } from "../parts.js";
+import type { WithSystem, WithReporter } from "../parts.js";
 import { INCIDENT_GAP_MS } from "../report/reporter.js";
 import { causeOf } from "../report/status.js";
+
+type Parts = WithSystem & WithReporter;
 
 /** How long after its last fault a backend is reported as voting again. */
 const STEADY_MS = 5_000;
 
 export class ServerReports {
-  readonly #parts: LockerParts;
+  readonly #parts: Parts;
   /** The incarnation of each endpoint whose quarantine was last reported. */
   readonly #quarantines = new Map<Endpoint, string>();
   /**
@@ -20,7 +22,7 @@ export class ServerReports {
    */
   readonly #out = new Map<string, number>();
 
-  constructor(parts: LockerParts) {
+  constructor(parts: Parts) {
     this.#parts = parts;
     parts.reporter.on("backendError", ({ backend }) => {
       // A backend that fails again soon after its recovery is flapping, and stays "failed" until that is

@@ -6,12 +6,15 @@ import { needsOperator } from "../../errors/errors.js";
 import { explained } from "../../errors/main-cause.js";
 import { messageWithoutBackend } from "../../errors/messages.js";
 import { withRemedy } from "../../errors/remedies.js";
-import type { LockerCore } from "../core.js";
+import type { WithSystem, WithSettings, WithReporter } from "../parts.js";
+import type { WithServers } from "../servers/servers.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
 import { quarantineText } from "../report/event-log.js";
 import { whyNoQuorum, backendStatus } from "./availability.js";
 
-export function warnOfOutages(core: LockerCore): void {
+type Parts = WithSystem & WithSettings & WithReporter & WithServers;
+
+export function warnOfOutages(core: Parts): void {
   const { reporter } = core;
   const warn = (backend: string, text: string, cause = ""): void => {
     if (reporter.recordIncident(`${backend} ${cause}`) === "new")
@@ -35,7 +38,7 @@ export function warnOfOutages(core: LockerCore): void {
  * Call this when an attempt or an extension has failed. Counting faults is not enough: in a rolling restart,
  * B's fault may arrive just before the reply that shows that A is back.
  */
-export function warnIfQuorumLost(core: LockerCore): void {
+export function warnIfQuorumLost(core: Parts): void {
   const { servers, reporter } = core;
   if (!servers.hasStarted || servers.seesOtherStamp) return;
   const mayVote = (each: Endpoint): boolean =>

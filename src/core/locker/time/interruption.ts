@@ -186,8 +186,8 @@ export function sleep(system: Timers, delayMs: number, interruption: Interruptio
 }
 
 /**
- * Like {@link orTimeout}, but also resolves to undefined on an interruption. `withinMs` may be Infinity. If it is
- * a function, it gives the time that is left, and is asked again whenever that has passed.
+ * Like {@link orTimeout}, but also resolves to undefined on an interruption. `withinMs` may be Infinity. If
+ * it is a function, it gives the time that is left, and is asked again whenever that has passed.
  */
 export async function within<T>(
   system: Timers,

@@ -8,9 +8,11 @@
  * to the end of the queue (`wait/waiter.ts`). If the forecast is wrong, the call loses its place once.
  */
 import { elapsedMs, type Instant, type System } from "../../protocol/time.js";
+import { ABORT_MEMORY_MS } from "../../tuning/constants.js";
 
-/** The highest age at an abort is remembered for this long. */
-const MEMORY_MS = 5_000;
+export interface WithForecast {
+  readonly abortForecast: AbortForecast;
+}
 
 export class AbortForecast {
   readonly #system: System;
@@ -35,6 +37,6 @@ export class AbortForecast {
   /** Undefined unless calls for the key have recently been aborted. */
   ageMs(key: string): number | undefined {
     const highest = this.#highest.get(key);
-    return highest && elapsedMs(highest.at, this.#system.now()) < MEMORY_MS ? highest.ageMs : undefined;
+    return highest && elapsedMs(highest.at, this.#system.now()) < ABORT_MEMORY_MS ? highest.ageMs : undefined;
   }
 }

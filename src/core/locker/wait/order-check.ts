@@ -7,20 +7,21 @@
  */
 import { after, instant, type Instant } from "../../protocol/time.js";
 import type { KeyRecord } from "../../store/backend.js";
-import type { LockerCore } from "../core.js";
+import type { WithSystem } from "../parts.js";
+import type { WithServers } from "../servers/servers.js";
+import type { WithHedging } from "../vote/hedging.js";
 import { NO_ENDPOINTS } from "../endpoint/endpoint-set.js";
 import { hasCostlyQueue } from "../vote/hedging.js";
+import { ALL_QUEUES_MS, ORDER_CHECK_MS } from "../../tuning/constants.js";
 
-const CHECK_INTERVAL_MS = 500;
-/** For this long after it has overtaken somebody, the locker's waiters use all queues. */
-const FALLBACK_MS = 5_000;
+type Parts = WithSystem & WithServers & WithHedging;
 
 export class OrderCheck {
-  readonly #core: LockerCore;
+  readonly #core: Parts;
   #dueAt = instant(0);
   #failedUntil = instant(0);
 
-  constructor(core: LockerCore) {
+  constructor(core: Parts) {
     this.#core = core;
   }
 
@@ -33,10 +34,10 @@ export class OrderCheck {
     const { endpoints, hedging, system } = this.#core;
     const now = system.now();
     if (now < this.#dueAt || hedging.cheapQueues() === NO_ENDPOINTS) return;
-    this.#dueAt = after(now, CHECK_INTERVAL_MS);
+    this.#dueAt = after(now, ORDER_CHECK_MS);
 
     const onRecord = ({ waiting }: KeyRecord): void => {
-      if (waiting !== undefined && waiting.since < since) this.#failedUntil = after(now, FALLBACK_MS);
+      if (waiting !== undefined && waiting.since < since) this.#failedUntil = after(now, ALL_QUEUES_MS);
     };
     // If the backend fails, waiters ask all backends anyway.
     const ignore = (): void => undefined;

@@ -1,11 +1,11 @@
 /**
  * A call's one deadline. A call has one `Wait`, however many locks it takes.
  *
- * 1. The call's time is `waitMs`. A try doesn't wait for a holder, and gives the servers five seconds instead.
+ * 1. The call's time is `waitMs`. A try doesn't wait for a holder, and gives the servers five seconds.
  * 2. That time only starts to run once the locker has made its first contact (`servers/first-contact.ts`).
- * 3. A grace follows, in which the call may finish what it has begun. It is short if the servers are silent, and
- *    lasts up to a second while they keep answering. Without it, the turn at a busy key would always go to a call
- *    that has no time left to take it.
+ * 3. A grace follows, in which the call may finish what it has begun. It is short if the servers are silent,
+ *    and lasts up to a second while they keep answering. Without it, the turn at a busy key would always go
+ *    to a call that has no time left to take it.
  *
  * Rules 2 and 3 can postpone the end, so ask again when a timer fires: pass a function to `within`, or as a
  * `Deadline`'s `overtimeMs`.
@@ -20,7 +20,9 @@ export interface WaitContext {
   readonly tryMs: number;
 }
 
-/** Methods that say what is left give whole milliseconds, rounded up. So they are only 0 once that is over. */
+/**
+ * Methods that say what is left give whole milliseconds, rounded up. So they are only 0 once that is over.
+ */
 export class Wait {
   /** The length of the whole wait. 0 for a call that doesn't wait, but not for one whose time is up. */
   readonly limitMs: number;
@@ -59,7 +61,9 @@ export class Wait {
     return this.#graceLeftMs(now, MAX_GRACE_MS);
   }
 
-  /** For how much longer the call may start an attempt. A later one would only add to the servers' backlog. */
+  /**
+   * For how much longer the call may start an attempt. A later one would only add to the servers' backlog.
+   */
   mayStartForMs(now: Instant = this.#context.system.now()): number {
     const neededMs = Math.min(this.#context.servers.quorumLatencyMs(), MAX_GRACE_MS / 2);
     return this.#graceLeftMs(now, MAX_GRACE_MS - neededMs);
@@ -76,7 +80,10 @@ export class Wait {
     return wholeMs(Math.min(timeLeftMs + longestMs, this.#context.servers.quorumOverdueInMs(now)));
   }
 
-  /** Negative afterwards. A step that waits may outlast its call: a semaphore's line also asks for later callers. */
+  /**
+   * Negative afterwards. A step that waits may outlast its call: a semaphore's line also asks for later
+   * callers.
+   */
   #untilTimeIsUpMs(now: Instant): number {
     const { ofCall } = this;
     const ofCallMs = (ofCall.limitMs || this.#context.tryMs) - ofCall.#spentMs(now);
