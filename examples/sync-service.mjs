@@ -102,8 +102,8 @@ async function postWebhook(request, response) {
   const id = request.body?.customer;
   if (!Number.isSafeInteger(id) || id < 1) return response.status(400).json({ outcome: "invalid" });
 
-  // Wait one second for a busy customer, and three at most if the lock servers are slow or silent.
-  const outcome = await sync(id, { waitMs: 1_000, signal: AbortSignal.timeout(3_000) });
+  // Wait one second for a busy customer.
+  const outcome = await sync(id, { waitMs: 1_000 });
   return response.json({ outcome });
 }
 

@@ -1,5 +1,5 @@
 import type { Request, RequestHandler, Response } from "express";
-import { AbortedError, LockHeldError, type Lease, type Locker } from "quorum-lock";
+import { AbortedError, LockHeldError, NoQuorumError, type Lease, type Locker } from "quorum-lock";
 
 // app.post("/carts/:id", locked(locker, (request) => cartKey(request.params.id), updateCart));
 export function locked(
@@ -12,10 +12,9 @@ export function locked(
     if (response.closed) return; // the client left during an earlier middleware
     const left = new AbortController();
     response.once("close", () => left.abort());
-    const timeout = AbortSignal.timeout(waitMs + 1_000); // in case the lock servers don't respond
     let hasStarted = false;
     try {
-      const options = { waitMs, signal: AbortSignal.any([left.signal, timeout]) };
+      const options = { waitMs, signal: left.signal };
       await locker.withLock(keyOf(request), options, (lease) => {
         hasStarted = true;
         return handler(request, response, lease);
@@ -23,8 +22,8 @@ export function locked(
     } catch (error) {
       if (hasStarted) next(error); // the handler may have committed, so don't invite a retry
       else if (error instanceof LockHeldError) response.sendStatus(409);
+      else if (error instanceof NoQuorumError) response.sendStatus(503);
       else if (!(error instanceof AbortedError)) next(error);
-      else if (!left.signal.aborted) response.sendStatus(503);
     }
   };
 }

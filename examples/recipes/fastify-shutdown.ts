@@ -6,8 +6,7 @@ const locker = await openLocker(); // reads QUORUM_LOCK_BACKENDS
 
 const app = Fastify();
 app.post<{ Params: { name: string } }>("/reports/:name", async (request) => {
-  const options = { waitMs: 5_000, signal: AbortSignal.timeout(6_000) };
-  await locker.withLock(`report:${request.params.name}`, options, () => sleep(500)); // your work
+  await locker.withLock(`report:${request.params.name}`, { waitMs: 5_000 }, () => sleep(500)); // your work
   return "written\n";
 });
 

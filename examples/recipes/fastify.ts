@@ -1,6 +1,6 @@
 import { finished } from "node:stream";
 import type { FastifyReply, FastifyRequest } from "fastify";
-import { AbortedError, LockHeldError, type Lease, type Locker } from "quorum-lock";
+import { AbortedError, LockHeldError, NoQuorumError, type Lease, type Locker } from "quorum-lock";
 
 // app.post("/carts/:id", locked(locker, (request) => cartKey(request.params.id), updateCart));
 export function locked<Request extends FastifyRequest>(
@@ -16,10 +16,9 @@ export function locked<Request extends FastifyRequest>(
     // Fastify's reply never settles if the client leaves, so `return reply.send(stream)` would keep the lock.
     // oxlint-disable-next-line unicorn/no-thenable -- a reply already is one
     reply.then = (resolve) => void finished(reply.raw, () => resolve());
-    const timeout = AbortSignal.timeout(waitMs + 1_000); // in case the lock servers don't respond
     let hasStarted = false;
     try {
-      const options = { waitMs, signal: AbortSignal.any([left.signal, timeout]) };
+      const options = { waitMs, signal: left.signal };
       return await locker.withLock(keyOf(request), options, (lease) => {
         hasStarted = true;
         return handler(request, reply, lease);
@@ -27,8 +26,9 @@ export function locked<Request extends FastifyRequest>(
     } catch (error) {
       if (hasStarted) throw error; // the handler may have committed, so don't invite a retry
       if (error instanceof LockHeldError) return reply.code(409).send();
-      if (!(error instanceof AbortedError)) throw error;
-      return left.signal.aborted ? undefined : reply.code(503).send();
+      if (error instanceof NoQuorumError) return reply.code(503).send();
+      if (error instanceof AbortedError) return undefined;
+      throw error;
     }
   };
 }
