@@ -120,12 +120,12 @@ RETURNING encode(l.key, 'hex');
 -- release
 UPDATE "quorum_lock"."locks" AS l SET retain_until = greatest(clock_timestamp() + $3::float8 * interval '1 millisecond' + interval '1 microsecond', 'epoch'::timestamptz + l.counter::float8 * interval '1 microsecond' + $3::float8 * interval '1 millisecond'), fence = NULL, wait_queue = nullif(l.wait_queue[2:], '{}'),
   owner = CASE WHEN substr(l.wait_queue[1], 22, 16) COLLATE "C" > lpad((extract(epoch FROM clock_timestamp()) * 1000)::bigint::text, 16, '0') THEN substr(l.wait_queue[1], 39) END,
-  expires_at = CASE WHEN substr(l.wait_queue[1], 22, 16) COLLATE "C" > lpad((extract(epoch FROM clock_timestamp()) * 1000)::bigint::text, 16, '0') THEN clock_timestamp() + '100'::float8 * interval '1 millisecond' + interval '1 microsecond' ELSE 'epoch' END
+  expires_at = CASE WHEN substr(l.wait_queue[1], 22, 16) COLLATE "C" > lpad((extract(epoch FROM clock_timestamp()) * 1000)::bigint::text, 16, '0') THEN clock_timestamp() + greatest(100, substring(substr(l.wait_queue[1], 39) FROM '[|][0-9]{9}0([0-9]{4})')::int)::float8 * interval '1 millisecond' + interval '1 microsecond' ELSE 'epoch' END
 FROM (SELECT * FROM unnest($1::bytea[], $2::text[]) AS one (asked_key, asker) ORDER BY asked_key) AS asked, (SELECT set_config('lock_timeout', '50', true)) AS bounded, (SELECT CASE WHEN $4::int = 0 THEN set_config('synchronous_commit', 'off', true) END) AS unflushed
 WHERE l.key = asked_key AND l.owner = asker AND l.fence IS NOT NULL AND l.expires_at > clock_timestamp()
 RETURNING encode(l.key, 'hex'), CASE WHEN l.owner ~ '^ql_[0-9a-f]{16}[|]'
     THEN pg_notify(substr(l.owner, 1, 19), substr(l.owner, 21) || ' ' || 0) END, CASE WHEN substr(l.wait_queue[1], 39) ~ '^ql_[0-9a-f]{16}[|]'
-    THEN pg_notify(substr(substr(l.wait_queue[1], 39), 1, 19), substr(substr(l.wait_queue[1], 39), 21) || ' ' || CASE WHEN l.owner IS NULL THEN 0 ELSE 100 END) END;
+    THEN pg_notify(substr(substr(l.wait_queue[1], 39), 1, 19), substr(substr(l.wait_queue[1], 39), 21) || ' ' || CASE WHEN l.owner IS NULL THEN 0 ELSE greatest(100, substring(l.owner FROM '[|][0-9]{9}0([0-9]{4})')::int) END) END;
 
 -- join
 WITH joined AS (UPDATE "quorum_lock"."locks" AS l SET wait_queue = (
@@ -176,12 +176,12 @@ RETURNING encode(l.key, 'hex');
 -- releaseOne
 UPDATE "quorum_lock"."locks" AS l SET retain_until = greatest(clock_timestamp() + $3::float8 * interval '1 millisecond' + interval '1 microsecond', 'epoch'::timestamptz + l.counter::float8 * interval '1 microsecond' + $3::float8 * interval '1 millisecond'), fence = NULL, wait_queue = nullif(l.wait_queue[2:], '{}'),
   owner = CASE WHEN substr(l.wait_queue[1], 22, 16) COLLATE "C" > lpad((extract(epoch FROM clock_timestamp()) * 1000)::bigint::text, 16, '0') THEN substr(l.wait_queue[1], 39) END,
-  expires_at = CASE WHEN substr(l.wait_queue[1], 22, 16) COLLATE "C" > lpad((extract(epoch FROM clock_timestamp()) * 1000)::bigint::text, 16, '0') THEN clock_timestamp() + '100'::float8 * interval '1 millisecond' + interval '1 microsecond' ELSE 'epoch' END
+  expires_at = CASE WHEN substr(l.wait_queue[1], 22, 16) COLLATE "C" > lpad((extract(epoch FROM clock_timestamp()) * 1000)::bigint::text, 16, '0') THEN clock_timestamp() + greatest(100, substring(substr(l.wait_queue[1], 39) FROM '[|][0-9]{9}0([0-9]{4})')::int)::float8 * interval '1 millisecond' + interval '1 microsecond' ELSE 'epoch' END
 FROM (SELECT $1::bytea, $2::text) AS asked (asked_key, asker), (SELECT set_config('lock_timeout', '50', true)) AS bounded, (SELECT CASE WHEN $4::int = 0 THEN set_config('synchronous_commit', 'off', true) END) AS unflushed
 WHERE l.key = asked_key AND l.owner = asker AND l.fence IS NOT NULL AND l.expires_at > clock_timestamp()
 RETURNING encode(l.key, 'hex'), CASE WHEN l.owner ~ '^ql_[0-9a-f]{16}[|]'
     THEN pg_notify(substr(l.owner, 1, 19), substr(l.owner, 21) || ' ' || 0) END, CASE WHEN substr(l.wait_queue[1], 39) ~ '^ql_[0-9a-f]{16}[|]'
-    THEN pg_notify(substr(substr(l.wait_queue[1], 39), 1, 19), substr(substr(l.wait_queue[1], 39), 21) || ' ' || CASE WHEN l.owner IS NULL THEN 0 ELSE 100 END) END;
+    THEN pg_notify(substr(substr(l.wait_queue[1], 39), 1, 19), substr(substr(l.wait_queue[1], 39), 21) || ' ' || CASE WHEN l.owner IS NULL THEN 0 ELSE greatest(100, substring(l.owner FROM '[|][0-9]{9}0([0-9]{4})')::int) END) END;
 
 -- joinOne
 WITH joined AS (UPDATE "quorum_lock"."locks" AS l SET wait_queue = (
