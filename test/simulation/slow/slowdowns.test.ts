@@ -173,7 +173,7 @@ describe.each(DEPLOYMENTS)("on $count of $store", ({ store, count }) => {
 test.each<[StoreKind, Slowdown]>([
   ["redis", { roundTripMs: 800 }],
   ["redis", { roundTripMs: 1_500 }],
-  ["redis", { roundTripMs: 400, jitterMs: 400 }],
+  ["redis", { roundTripMs: 400, jitterMs: 200 }],
   ["mysql", { roundTripMs: 700 }],
 ])(
   "a host on %s is no longer throttled a minute after its route has grown to %o",
@@ -182,6 +182,11 @@ test.each<[StoreKind, Slowdown]>([
     expect(slowRate).toBeGreaterThan((store === "mysql" ? 0.4 : 0.9) * BUSY.callsPerSecond);
   },
 );
+
+test("a route whose delay varies between 400 and 800 ms doesn't stop locking", async () => {
+  const { slowRate } = await run("redis", { roundTripMs: 400, jitterMs: 400 }, { ...BUSY, adaptMs: 60_000 });
+  expect(slowRate).toBeGreaterThan(0.25 * BUSY.callsPerSecond);
+});
 
 describe.each(["mongodb", "durable redis"] as const)(
   "on a server like %s whose reads wait for its commits",

@@ -8,7 +8,7 @@ import { describeWithServer } from "../../tools/servers/needs.js";
 const OTHER_CONDITIONS: Readonly<Record<string, string>> = {
   // It stops serving while it flushes each deletion. With commits of 1.5 s, no lock works on it for long.
   etcd: "commits of 400 ms",
-  // Its attempts take a single commit, and the attempt limit ignores delays below two seconds.
+  // Its attempts take a single commit.
   "Redis, durable": "commits of 3 s",
 };
 

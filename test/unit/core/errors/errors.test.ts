@@ -118,11 +118,11 @@ test("a reason with line breaks, as OpenSSL gives it, becomes one line", () => {
 
 test.for([
   ["any attempt may take", 4_000, 2_100],
-  ["the lease would have lasted", 200, 300],
+  ["the lease would have lasted", 200, 1_100],
 ] as const)(
   "an attempt that took longer than %s says why its grants don't count",
   async ([, ttlMs, stallMs]) => {
-    // With short leases, the stall also uses up the time for another attempt.
+    // The stall also uses up the time for another attempt.
     const { stage, locker, process } = await startedStage({ maxValidityMs: ttlMs, ttlMs });
     const acquiring = locker.acquire("invoice:42", { waitMs: 1 });
     process.stall(stallMs);
