@@ -59,6 +59,23 @@ export function itLocksOverSlowNetworks(
     expect(await lockerWith().withLock(freshKey(), () => "granted")).toBe("granted");
   });
 
+  test("that is 200 ms away grants a new locker a free key, however short its wait is", async ({
+    proxy,
+    lockerWith,
+  }) => {
+    proxy.delayMs = 100;
+    expect(await lockerWith().withLock(freshKey(), { waitMs: 1 }, () => "granted")).toBe("granted");
+  });
+
+  test("that moves 150 ms away soon grants locks to short waits again", async ({ proxy, lockerWith }) => {
+    const locker = lockerWith();
+    await locker.withLock(freshKey(), () => undefined);
+    proxy.delayMs = 75;
+    await eventually("one gets its lock", () =>
+      locker.withLock(freshKey(), { waitMs: 20 }, () => true).catch(() => false),
+    );
+  });
+
   test("that is silent fails a tryAcquire after the client's connect timeout, and names the step", async ({
     proxy,
     lockerWith,
