@@ -32,6 +32,7 @@ export class Wait {
   lostAttempts = 0;
   readonly startedAt: Instant;
   readonly #context: WaitContext;
+  #outlastsCall = false;
 
   constructor(context: WaitContext, limitMs: number, ofCall?: Wait) {
     this.#context = context;
@@ -48,7 +49,8 @@ export class Wait {
 
   /** For how much longer the call waits for a holder. */
   leftMs(at: Instant = this.#context.system.nowIncludingSuspend()): number {
-    return this.limitMs === 0 ? 0 : wholeMs(this.limitMs - this.#spentMs(at));
+    const leftMs = this.limitMs === 0 ? 0 : wholeMs(this.limitMs - this.#spentMs(at));
+    return leftMs === 0 || this.ofCall === this ? leftMs : Math.min(leftMs, this.mayStartForMs(at));
   }
 
   /** What is left of the call's time. Until then, it repeats attempts that bring no clear answer. */
@@ -69,9 +71,16 @@ export class Wait {
     return this.#graceLeftMs(now, MAX_GRACE_MS - neededMs);
   }
 
-  /** A separate wait for one step of the call, such as a semaphore's try of one permit. */
+  /** A separate wait for one step of the call, such as a semaphore's try of one permit. It has the call's deadline. */
   forStep(limitMs: number): Wait {
     return new Wait(this.#context, limitMs, this.ofCall);
+  }
+
+  /** The same for a semaphore's line, whose wait may outlast the call, because it also asks for later callers. */
+  forLine(limitMs: number): Wait {
+    const step = this.forStep(limitMs);
+    step.#outlastsCall = limitMs > 0;
+    return step;
   }
 
   #graceLeftMs(now: Instant, longestMs: number): number {
@@ -80,15 +89,11 @@ export class Wait {
     return wholeMs(Math.min(timeLeftMs + longestMs, this.#context.servers.quorumOverdueInMs(now)));
   }
 
-  /**
-   * Negative afterwards. A step that waits may outlast its call: a semaphore's line also asks for later
-   * callers.
-   */
+  /** Negative afterwards. */
   #untilTimeIsUpMs(now: Instant): number {
     const { ofCall } = this;
     const ofCallMs = (ofCall.limitMs || this.#context.tryMs) - ofCall.#spentMs(now);
-    const isOwn = ofCall !== this && this.limitMs > 0;
-    return isOwn ? Math.max(ofCallMs, this.limitMs - this.#spentMs(now)) : ofCallMs;
+    return this.#outlastsCall ? Math.max(ofCallMs, this.limitMs - this.#spentMs(now)) : ofCallMs;
   }
 
   #spentMs(at: Instant): number {
