@@ -13,7 +13,7 @@ export interface Recipes {
    * remembers which permit was free. Its locks have the keys `name#permit-1` and so on. Throws `INVALID_KEY`
    * or `INVALID_OPTION`.
    *
-   * A semaphore, a plain lock and a read/write lock of the same name don't exclude each other.
+   * A semaphore doesn't exclude a plain lock or a read/write lock of the same name.
    *
    * @example
    * ```ts
@@ -71,7 +71,7 @@ export interface Recipes {
    * `name#slot-1` to `name#slot-16`. A writer must acquire all of them, so this lock is best for data that is
    * read far more often than it is written. Throws `INVALID_KEY`.
    *
-   * A read/write lock, a plain lock and a semaphore of the same name don't exclude each other.
+   * A writer excludes the plain lock of the same name, but readers don't. Neither excludes a semaphore.
    *
    * @example
    * ```ts

@@ -43,9 +43,9 @@ export const CALL_KINDS: Readonly<Record<CallKindName, CallKind>> = {
   leaderCommand: { heldBy: "callback", servedUntil: "drained", waits: "standby", namesHolder: true },
   /** Behind a burst of calls, its test lock would time out on every replica at once. */
   readiness: { heldBy: "library", servedUntil: "drain", waits: "urgent", namesHolder: false },
-  /** A lock whose loss does no harm: a writer's gate, or that of an operator's command. */
+  /** A lock whose loss does no harm: the gate of a read/write lock, or that of an operator's command. */
   internal: { heldBy: "library", servedUntil: "drained", waits: "in-turn", namesHolder: true },
-  /** A semaphore's try of one permit. */
+  /** The try of one permit, or of one reader's slot. */
   permitTry: { heldBy: "library", servedUntil: "drained", waits: "in-turn", namesHolder: false },
   /** A line asks on behalf of several calls, each of which obeys a drain by itself. */
   permitLine: { heldBy: "library", servedUntil: "close", waits: "in-turn", namesHolder: false },

@@ -42,6 +42,10 @@ async function using(
   }
 }
 
+async function unlessSkipped(trying: Promise<object | undefined>): Promise<void> {
+  if ((await trying) === undefined) throw new Error("held");
+}
+
 const manual = ({ signal, waitMs }: Options) => ({ signal, waitMs, keepAlive: true });
 const blockPermits: Call["block"] = (locker, key, job) =>
   Promise.all([1, 2].map(() => locker.semaphore(key, PERMITS).withPermit(job)));
@@ -106,6 +110,24 @@ const CALLS: Readonly<Record<string, Call>> = {
   withWrite: {
     run: (locker, key, options, job) => locker.readWriteLock(key).withWrite(options, job),
     block: (locker, key, job) => locker.readWriteLock(key).withRead(job),
+  },
+  tryWithPermit: {
+    run: (locker, key, { waitMs: _, ...options }, job) =>
+      unlessSkipped(locker.semaphore(key, PERMITS).tryWithPermit(options, job)),
+    block: blockPermits,
+    lacks: ["waitMs"],
+  },
+  tryWithRead: {
+    run: (locker, key, { waitMs: _, ...options }, job) =>
+      unlessSkipped(locker.readWriteLock(key).tryWithRead(options, job)),
+    block: (locker, key, job) => locker.readWriteLock(key).withWrite(job),
+    lacks: ["waitMs"],
+  },
+  tryWithWrite: {
+    run: (locker, key, { waitMs: _, ...options }, job) =>
+      unlessSkipped(locker.readWriteLock(key).tryWithWrite(options, job)),
+    block: (locker, key, job) => locker.readWriteLock(key).withRead(job),
+    lacks: ["waitMs"],
   },
   runAsLeader: {
     run: (locker, key, { signal }, job) => locker.runAsLeader(key, { signal }, job),
