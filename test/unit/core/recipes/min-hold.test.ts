@@ -97,6 +97,24 @@ test("a long hold is on every server before the callback starts", async () => {
   expect(ran?.result.filter(Boolean)).toHaveLength(3);
 });
 
+test("a long hold around a brief job takes three round trips, and a request to each server in each", async () => {
+  const { stage, locker, links } = await setUp();
+  for (const link of links) link.setDelay({ toMs: [5, 5], backMs: [5, 5] });
+  const before = links.map(({ calls }) => calls.extend);
+  expect(await stage.lasting(locker.tryWithLock("k", { minHoldMs: 60_000 }, noWork))).toBe(30);
+  expect(links.map(({ calls }, i) => calls.extend - (before[i] as number))).toEqual([1, 1, 1]);
+});
+
+test("a long hold returns to a server that has lost it unnoticed since the last renewal", async () => {
+  const { stage, locker } = await setUp();
+  const job = async (): Promise<void> => {
+    await stage.time.sleep(1_100);
+    stage.memoryBackends[0]?.restart("lost");
+  };
+  await stage.wait(locker.tryWithLock("k", { minHoldMs: 600_000 }, job));
+  expect((await stage.owners("k")).filter(Boolean)).toHaveLength(3);
+});
+
 test("a release that is repeated after a fault still keeps the hold", async () => {
   const { stage, locker, links, isHeldAt } = await setUp();
   await stage.wait(locker.tryWithLock("k", { minHoldMs: 8_000 }, () => links.forEach((link) => link.kill())));
