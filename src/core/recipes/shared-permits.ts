@@ -4,6 +4,13 @@
  */
 import { LockHeldError } from "../errors/errors.js";
 import { grantedAt } from "../locker/query/holders.js";
+import {
+  anyOf,
+  createInterruption,
+  either,
+  sleep,
+  type InterruptionSource,
+} from "../locker/time/interruption.js";
 import type { Wait } from "../locker/wait/wait.js";
 import type { ResolvedAcquire } from "../options/calls.js";
 import { labelOf } from "../protocol/owner.js";
@@ -24,6 +31,12 @@ export interface Findings {
   undecided?: Promise<readonly number[]>;
 }
 
+/**
+ * Each line has several requests. Those of further lines would only queue behind them in this locker, and
+ * 10,000 lines would keep it busy for seconds.
+ */
+const MAX_LINES = 128;
+
 /** By locker and group. An entry exists only while it has callers, so dynamic names do not pile up. */
 const sharedBy = new WeakMap<RecipeContext, Map<string, SharedPermits>>();
 
@@ -36,6 +49,8 @@ export class SharedPermits {
   /** The tries in flight. Each resolves to true if it has shown that somebody has its permit. */
   readonly #tries = new Map<number, Promise<boolean>>();
   readonly #lines = new Map<string | symbol, PermitLine>();
+  /** The callers beyond {@link MAX_LINES}, in order of arrival. */
+  readonly #awaitingVacancy = new Set<InterruptionSource>();
 
   constructor(permits: Permits) {
     this.permits = permits;
@@ -124,20 +139,53 @@ export class SharedPermits {
     return this.#lines.size > 0;
   }
 
+  /** Resolves to undefined at the end of the wait. Rejects as `PermitLine.wait` does. */
+  async waitInLine(options: ResolvedAcquire, wait: Wait): Promise<HeldPermit | undefined> {
+    const terms = this.#termsOf(options);
+    const isCrowded = !this.#lines.has(terms) && this.#lines.size >= MAX_LINES;
+    if (isCrowded && !(await this.#awaitVacancy(options, wait))) return undefined;
+
+    const onEmpty = (): void => {
+      this.#lines.delete(terms);
+      this.#offerVacancy();
+    };
+    // A caller that joins a line leaves its vacancy to the next one.
+    if (isCrowded && this.#lines.has(terms)) this.#offerVacancy();
+    const line = this.#lines.get(terms) ?? new PermitLine(this.permits, options, onEmpty);
+    this.#lines.set(terms, line);
+    return line.wait(options, wait);
+  }
+
   /**
    * Callers share a line if they would send the same request, so that a grant suits any of them. Without wait
    * queues there are no tickets to share, and it is each newcomer's requests that find a released permit
    * between two polls.
    */
-  lineFor(options: ResolvedAcquire): PermitLine {
+  #termsOf({ ttlMs, keepAlive, ownerSuffix }: ResolvedAcquire): string | symbol {
     const polls = this.permits.context.core.servers.areEnough((each) => each.lacksWaitQueue);
-    const { ttlMs, keepAlive, ownerSuffix } = options;
-    const terms = polls ? Symbol() : `${ttlMs} ${keepAlive} ${ownerSuffix}`;
+    return polls ? Symbol() : `${ttlMs} ${keepAlive} ${ownerSuffix}`;
+  }
 
-    const line =
-      this.#lines.get(terms) ?? new PermitLine(this.permits, options, () => this.#lines.delete(terms));
-    this.#lines.set(terms, line);
-    return line;
+  /** Resolves to false at the end of the wait, or after an interruption. */
+  async #awaitVacancy(options: ResolvedAcquire, wait: Wait): Promise<boolean> {
+    const { system, drain } = this.permits.context.core;
+    const interruption = either(drain.closingFor(options), options.signal);
+    const vacancy = createInterruption();
+    const over = anyOf(vacancy, interruption);
+    this.#awaitingVacancy.add(vacancy);
+    while (!over.interrupted() && wait.leftMs() > 0) await sleep(system, wait.leftMs(), over);
+    this.#awaitingVacancy.delete(vacancy);
+
+    const isUseful = !interruption.interrupted() && wait.leftMs() > 0;
+    if (!isUseful && vacancy.interrupted()) this.#offerVacancy();
+    return isUseful;
+  }
+
+  #offerVacancy(): void {
+    const [first] = this.#awaitingVacancy;
+    if (first === undefined) return;
+    this.#awaitingVacancy.delete(first);
+    first.interrupt();
   }
 }
 
