@@ -2,7 +2,7 @@
  * What the concurrent callers of one locker share while they want a permit of the same group: the read, the
  * tries in flight, and the lines. So a burst of any size costs a few reads, and one try for each permit.
  */
-import { LockHeldError } from "../errors/errors.js";
+import { LockHeldError, type VoteReport } from "../errors/errors.js";
 import { grantedAt } from "../locker/query/holders.js";
 import {
   anyOf,
@@ -25,8 +25,8 @@ export interface Findings {
   readonly open: readonly number[];
   /** True if too few backends have replied. All permits are then open. */
   readonly isBlind: boolean;
-  /** The error of a caller that gets none of them. */
-  readonly refusal: LockHeldError;
+  /** Describes the lock that expires first, if there is one. */
+  readonly refusal: LockHeldError | undefined;
   /** Kept by {@link SharedPermits.leftUndecided}. */
   undecided?: Promise<readonly number[]>;
 }
@@ -48,6 +48,8 @@ export class SharedPermits {
   #reading: Promise<Findings> | undefined;
   /** The tries in flight. Each resolves to true if it has shown that somebody has its permit. */
   readonly #tries = new Map<number, Promise<boolean>>();
+  /** Those of the latest try that has shown this. */
+  #latestVotes: () => readonly VoteReport[] = () => [];
   readonly #lines = new Map<string | symbol, PermitLine>();
   /** The callers beyond {@link MAX_LINES}, in order of arrival. */
   readonly #awaitingVacancy = new Set<InterruptionSource>();
@@ -87,7 +89,7 @@ export class SharedPermits {
     this.reads++;
     try {
       const seen = await this.permits.read();
-      const open = this.permits.notHeldHere().filter((permit) => !isLock(seen[permit - 1]));
+      const open = this.permits.byChance().filter((permit) => !isLock(seen[permit - 1]));
       return {
         open,
         isBlind: seen.every((each) => each === "unknown"),
@@ -112,10 +114,16 @@ export class SharedPermits {
   async try(permit: number, options: ResolvedAcquire, wait: Wait): Promise<HeldPermit> {
     const tried = this.permits
       .win(permit, { ...options, callKind: "permitTry" }, wait.forStep(0))
-      .then((acquired) => this.permits.hold(permit, acquired, options));
+      .then((acquired) => {
+        this.#latestVotes = acquired.grant.votes;
+        return this.permits.hold(permit, acquired, options);
+      });
     const isTaken = tried.then(
       () => true,
-      (error: unknown) => error instanceof LockHeldError,
+      (error: unknown) => {
+        if (error instanceof LockHeldError) this.#latestVotes = () => error.votes;
+        return error instanceof LockHeldError;
+      },
     );
     this.#tries.set(permit, isTaken);
     try {
@@ -131,6 +139,11 @@ export class SharedPermits {
     return (findings.undecided ??= Promise.all(open.map(async (permit) => this.#tries.get(permit))).then(
       (areTaken) => open.filter((_, i) => areTaken[i] === false),
     ));
+  }
+
+  /** The error of a caller that gets none of the open permits. */
+  refusalAfter({ refusal }: Findings): LockHeldError {
+    return refusal ?? new LockHeldError({ key: this.permits.name, votes: this.#latestVotes() });
   }
 
   // The lines
@@ -189,10 +202,9 @@ export class SharedPermits {
   }
 }
 
-/** Describes the lock that expires first. */
-function refusalFrom({ name, context }: Permits, seen: readonly SeenKey[]): LockHeldError {
+function refusalFrom({ name, context }: Permits, seen: readonly SeenKey[]): LockHeldError | undefined {
   const [lock] = seen.filter(isLock).sort((a, b) => a.remainingMs - b.remainingMs);
-  if (lock === undefined) return new LockHeldError(name);
+  if (lock === undefined) return undefined;
 
   const label = lock.isCertain ? labelOf(lock.owner) : undefined;
   const heldSince = grantedAt(lock.fence, context.core.system.wallMs());
