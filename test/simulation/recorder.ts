@@ -165,7 +165,8 @@ export function createRecorder(kernel: Kernel): Recorder {
       // A process needn't ask anyone to know that it holds the key itself.
       if (votes.length === 0 && entries.some(isOwn)) return;
 
-      const replies = votes.filter(({ vote }) => vote === "held" || vote === "granted").length;
+      // A semaphore's refusal may rest on a read, in which a backend without the lock replies "free".
+      const replies = votes.filter(({ vote }) => ["held", "granted", "free"].includes(vote)).length;
       refusals.push({ client: process.name, key, atMs, replies, quorum });
     },
 

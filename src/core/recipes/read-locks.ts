@@ -5,13 +5,12 @@
 import type { VoteReport } from "../errors/errors.js";
 import type { LockerCore } from "../locker/core.js";
 import type { Endpoint } from "../locker/endpoint/endpoint.js";
-import { sightingOf } from "../locker/query/holders.js";
-import { query, type Answer } from "../locker/query/query.js";
+import { asCounted } from "../locker/query/query.js";
+import { voteOf } from "../locker/query/read-error.js";
+import { readKeys, sightingsOf, type KeysRead, type Reading } from "../locker/query/read-keys.js";
 import { Deadline } from "../locker/time/deadline.js";
-import type { KeySighting } from "../protocol/key-status.js";
-import { lockVerdict, type LockVerdict } from "../protocol/lock-verdict.js";
+import { lockVerdict } from "../protocol/lock-verdict.js";
 import { elapsedMs } from "../protocol/time.js";
-import type { KeyRecord } from "../store/backend.js";
 import { afterListening } from "./listening.js";
 
 /** A lock that stands in the way of an attempt. */
@@ -29,8 +28,6 @@ export interface SeenLock {
 /** "unknown" means that too few backends have replied in time. */
 export type SeenKey = SeenLock | "free" | "unknown";
 
-type Reply = Answer<readonly KeyRecord[]> | undefined;
-
 /**
  * Resolves to one result for each key, once the replies are conclusive or the missing ones are overdue.
  * Rejects with `CLOSED`.
@@ -38,18 +35,24 @@ type Reply = Answer<readonly KeyRecord[]> | undefined;
 export function readLocks(core: LockerCore, keys: readonly string[]): Promise<readonly SeenKey[]> {
   const { endpoints, servers, system } = core;
   const sentAt = system.now();
-  const replies = endpoints.map((): Reply => undefined);
+  const replies = endpoints.map((): KeysRead | undefined => undefined);
   const isAwaited = (each: Endpoint): boolean => replies[each.index] === undefined && each.isConnected;
   const overdueInMs = (): number =>
     Math.max(0, ...endpoints.filter(isAwaited).map(({ pace }) => pace.overdueInMs(system.now())));
+  const readingsOf = (key: number): readonly (Reading | undefined)[] =>
+    endpoints.map((endpoint) => {
+      const reading = replies[endpoint.index]?.readings[key];
+      return reading && asCounted(endpoint, reading);
+    });
 
   return new Promise((resolve, reject) => {
     let isOver = false;
-    const hasQuorum = (): boolean => servers.areEnough(({ index }) => replies[index]?.kind === "reply");
+    const hasQuorum = (): boolean =>
+      servers.areEnough(({ index }) => replies[index]?.status.kind === "reply");
     const settle = (isLastChance: boolean): void => {
       if (isOver) return;
       const tookMs = elapsedMs(sentAt, system.now());
-      const seen = keys.map((_, i) => seenKey(core, sightingsAt(core, replies, i), tookMs));
+      const seen = keys.map((_, i) => seenKey(core, readingsOf(i), tookMs));
       if (!isLastChance && !seen.every(isConclusive)) return;
 
       isOver = true;
@@ -58,11 +61,11 @@ export function readLocks(core: LockerCore, keys: readonly string[]): Promise<re
     };
 
     for (const endpoint of endpoints) {
-      const onReply = (reply: Reply): void => {
+      const onReply = (reply: KeysRead): void => {
         replies[endpoint.index] = reply;
         if (hasQuorum() || !endpoints.some(isAwaited)) settle(overdueInMs() === 0);
       };
-      readOn(core, endpoint, keys).then(onReply, (error: Error) => {
+      readKeys(core, endpoint, keys, { ignoresExpiry: true }).then(onReply, (error: Error) => {
         deadline.cancel();
         reject(error);
       });
@@ -77,44 +80,23 @@ export function isLock(seen: SeenKey | undefined): seen is SeenLock {
   return typeof seen === "object";
 }
 
-/** The session puts these reads into one batch, if its store has batches. */
-function readOn(core: LockerCore, endpoint: Endpoint, keys: readonly string[]): Promise<Reply> {
-  return query(core, endpoint, (session, requester) => {
-    const ofRead = { ...requester, ignoresExpiry: true };
-    return Promise.all(keys.map((key) => session.inspect(key, ofRead)));
-  });
-}
-
-/** A backend that wouldn't vote can't vouch for a free key. */
-function sightingsAt(
-  { endpoints }: LockerCore,
-  replies: readonly Reply[],
-  at: number,
-): readonly KeySighting[] {
-  return endpoints.map((endpoint) => {
-    const answer = replies[endpoint.index];
-    if (answer?.kind !== "reply") return { kind: "fault" };
-    return sightingOf(answer.reply[at] as KeyRecord, !endpoint.isInService());
-  });
-}
-
-function seenKey({ endpoints, quorum }: LockerCore, seen: readonly KeySighting[], tookMs: number): SeenKey {
-  const verdict: LockVerdict = lockVerdict(seen, quorum);
+/** `readings` has one entry per endpoint. */
+function seenKey(core: LockerCore, readings: readonly (Reading | undefined)[], tookMs: number): SeenKey {
+  // As in an attempt, only the backends that may vote count.
+  const counted = readings.map((each) =>
+    each?.kind === "reply" && each.reply.status.kind === "in-service" ? each : undefined,
+  );
+  const verdict = lockVerdict(sightingsOf(counted), core.quorum);
   if (verdict.kind === "free" || verdict.kind === "unknown") return verdict.kind;
 
   const [holder] = verdict.kind === "held" ? [verdict.holder] : verdict.holders;
   if (holder === undefined) return "unknown";
   const { owner, fence, remainingMs } = holder;
-  const votes = (): readonly VoteReport[] => endpoints.map((each) => voteOf(each, seen[each.index], tookMs));
+  const votes = (): readonly VoteReport[] =>
+    core.endpoints.map((each) => voteOf(each, readings[each.index], tookMs));
   return { owner, fence, remainingMs, isCertain: verdict.kind === "held", votes };
 }
 
 function isConclusive(seen: SeenKey): boolean {
   return isLock(seen) ? seen.isCertain : seen === "free";
-}
-
-function voteOf({ backend: { name } }: Endpoint, seen: KeySighting | undefined, tookMs: number): VoteReport {
-  const report = { backend: name, elapsedMs: tookMs };
-  if (seen?.kind === "locked") return { ...report, vote: "held", remainingMs: seen.remainingMs };
-  return { ...report, vote: seen?.kind === "free" ? "free" : "not-awaited" };
 }

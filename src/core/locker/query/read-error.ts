@@ -48,7 +48,8 @@ export function readError(
   );
 }
 
-function voteOf(endpoint: Endpoint, reading: Reading | undefined, elapsedMs: number): VoteReport {
+/** What one backend has shown for a key, as errors report it. */
+export function voteOf(endpoint: Endpoint, reading: Reading | undefined, elapsedMs: number): VoteReport {
   if (reading?.kind !== "reply") return voteReport(endpoint, reading?.error, elapsedMs);
 
   const { status, record } = reading.reply;
