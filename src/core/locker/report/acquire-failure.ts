@@ -30,17 +30,6 @@ export function unlessHeld<T>(acquiring: Promise<T>): Promise<T | undefined> {
   });
 }
 
-/** Resolves to an {@link AcquireFailure} if the lock is unavailable. Any other error is rethrown. */
-export async function orAcquireFailure<T>(acquiring: Promise<T>): Promise<T | AcquireFailure> {
-  try {
-    return await acquiring;
-  } catch (error) {
-    const failure = acquireFailureOf(error);
-    if (failure === undefined) throw error;
-    return failure;
-  }
-}
-
 export function acquireFailureOf(error: unknown): AcquireFailure | undefined {
   if (error instanceof LockHeldError) return failureWith(error.splitVote ? "contended" : "held", error);
   if (error instanceof NoQuorumError) return failureWith("no-quorum", error);

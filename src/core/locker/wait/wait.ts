@@ -71,12 +71,12 @@ export class Wait {
     return this.#graceLeftMs(now, MAX_GRACE_MS - neededMs);
   }
 
-  /** A separate wait for one step of the call, such as a semaphore's try of one permit. It has the call's deadline. */
+  /** A separate wait for one step of the call, such as the try of one permit. It has the call's deadline. */
   forStep(limitMs: number): Wait {
     return new Wait(this.#context, limitMs, this.ofCall);
   }
 
-  /** The same for a semaphore's line, whose wait may outlast the call, because it also asks for later callers. */
+  /** The same for a semaphore's line. It may outlast the call, because it also asks for later callers. */
   forLine(limitMs: number): Wait {
     const step = this.forStep(limitMs);
     step.#outlastsCall = limitMs > 0;

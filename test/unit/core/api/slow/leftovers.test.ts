@@ -46,6 +46,7 @@ async function unlessSkipped(trying: Promise<object | undefined>): Promise<void>
   if ((await trying) === undefined) throw new Error("held");
 }
 
+const ofTry = ({ signal, callbackTimeoutMs }: Options) => ({ signal, callbackTimeoutMs });
 const manual = ({ signal, waitMs }: Options) => ({ signal, waitMs, keepAlive: true });
 const blockPermits: Call["block"] = (locker, key, job) =>
   Promise.all([1, 2].map(() => locker.semaphore(key, PERMITS).withPermit(job)));
@@ -112,20 +113,20 @@ const CALLS: Readonly<Record<string, Call>> = {
     block: (locker, key, job) => locker.readWriteLock(key).withRead(job),
   },
   tryWithPermit: {
-    run: (locker, key, { waitMs: _, ...options }, job) =>
-      unlessSkipped(locker.semaphore(key, PERMITS).tryWithPermit(options, job)),
+    run: (locker, key, options, job) =>
+      unlessSkipped(locker.semaphore(key, PERMITS).tryWithPermit(ofTry(options), job)),
     block: blockPermits,
     lacks: ["waitMs"],
   },
   tryWithRead: {
-    run: (locker, key, { waitMs: _, ...options }, job) =>
-      unlessSkipped(locker.readWriteLock(key).tryWithRead(options, job)),
+    run: (locker, key, options, job) =>
+      unlessSkipped(locker.readWriteLock(key).tryWithRead(ofTry(options), job)),
     block: (locker, key, job) => locker.readWriteLock(key).withWrite(job),
     lacks: ["waitMs"],
   },
   tryWithWrite: {
-    run: (locker, key, { waitMs: _, ...options }, job) =>
-      unlessSkipped(locker.readWriteLock(key).tryWithWrite(options, job)),
+    run: (locker, key, options, job) =>
+      unlessSkipped(locker.readWriteLock(key).tryWithWrite(ofTry(options), job)),
     block: (locker, key, job) => locker.readWriteLock(key).withRead(job),
     lacks: ["waitMs"],
   },
