@@ -16,7 +16,7 @@ import type { ResolvedAcquire } from "../options/calls.js";
 import { labelOf } from "../protocol/owner.js";
 import { PermitLine } from "./permit-line.js";
 import type { HeldPermit, Permits } from "./permits.js";
-import { isLock, type SeenKey } from "./read-locks.js";
+import { isLock, type SeenKey } from "../locker/query/read-locks.js";
 import type { RecipeContext } from "./recipe.js";
 
 /** What one read has shown. */

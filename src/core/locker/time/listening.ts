@@ -1,4 +1,4 @@
-import { MIN_GRACE_MS } from "../tuning/constants.js";
+import { MIN_GRACE_MS } from "../../tuning/constants.js";
 
 const TICKS = 10;
 export const TICK_MS: number = MIN_GRACE_MS / TICKS;
