@@ -72,9 +72,9 @@ function itHandsOver(store: StoreOfKind): void {
   }) => {
     const proxy = await startTcpProxy({ targetPort: place.port });
     after(() => proxy.close());
+    proxy.delayMs = 200;
     const far = lockerOn(place.backend(proxy.port));
     await far.withLock("warm", () => undefined);
-    proxy.delayMs = 200;
 
     const done = new AbortController();
     const takeTurns = async (near: Locker): Promise<void> => {

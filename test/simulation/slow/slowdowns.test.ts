@@ -183,9 +183,13 @@ test.each<[StoreKind, Slowdown]>([
   },
 );
 
-test("a route whose delay varies between 400 and 800 ms doesn't stop locking", async () => {
-  const { slowRate } = await run("redis", { roundTripMs: 400, jitterMs: 400 }, { ...BUSY, adaptMs: 60_000 });
-  expect(slowRate).toBeGreaterThan(0.25 * BUSY.callsPerSecond);
+test("a route whose delay varies between 400 and 800 ms is not taken for a queue", async () => {
+  const { slowRate } = await run(
+    "redis",
+    { roundTripMs: 400, jitterMs: 400 },
+    { ...BUSY, isSlowFromStart: true },
+  );
+  expect(slowRate).toBeGreaterThan(0.9 * BUSY.callsPerSecond);
 });
 
 describe.each(["mongodb", "durable redis"] as const)(

@@ -125,12 +125,12 @@ describe("several keys", () => {
     expect(await stage.wait(locker.withLock(keys, ({ tokens }) => tokens.size))).toBe(1_000);
   });
 
-  test("a thousand keys take five round trips at most, including their release", async () => {
+  test("a thousand keys take four round trips at most, including their release", async () => {
     const stage = createStage();
     const { locker, links } = await startedClient(stage);
     for (const link of links) link.setDelay({ toMs: [5, 5], backMs: [5, 5] });
     const keys = Array.from({ length: 1_000 }, (_, i) => `k${i}`);
-    expect(await stage.lasting(locker.withLock(keys, () => undefined))).toBeLessThanOrEqual(50);
+    expect(await stage.lasting(locker.withLock(keys, () => undefined))).toBeLessThanOrEqual(40);
   });
 
   test("a call that has waited doesn't lock a free key again while another is still busy", async () => {

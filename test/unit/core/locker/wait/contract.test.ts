@@ -161,6 +161,14 @@ describe.each([1, 3])("on %i servers", (n) => {
     expect([await stage.lasting(calling), await calling]).toEqual([expect.closeTo(1_200, -1), "NO_QUORUM"]);
   });
 
+  test("a short wait gets a free key although its request could only leave after a stall", async () => {
+    const { stage, locker, links, process } = await clientAt(1);
+    for (const link of links) link.setDelay({ toMs: [300, 300], backMs: [10, 10] });
+    const calling = codeOf(locker.withLock("k", { waitMs: 50 }, job));
+    process.stall(300);
+    expect(await stage.wait(calling)).toBe("ran");
+  });
+
   test("a waiter whose process was blocked past its deadline still learns that the key is held", async () => {
     const { stage, locker, process } = await clientAt(1);
     await stage.wait(stage.client(DEFAULTS).locker.acquire("k"));

@@ -1,7 +1,7 @@
 /** Which calls wait for a connection that is slow to open, and for how long. */
 import { expect, test, vi } from "vitest";
 import { QuorumLocker } from "../../../../../src/core/api/quorum-locker.js";
-import { createLocker } from "../../../../../src/index.js";
+import { BackendError, createLocker } from "../../../../../src/index.js";
 import { notConnectedFault } from "../../../../../src/core/store/backend-errors.js";
 import type { Backend } from "../../../../../src/core/store/backend.js";
 import type { ConnectionState } from "../../../../../src/core/store/connectivity.js";
@@ -206,6 +206,14 @@ test("servers that are connected, but never answer a new locker, cost a short wa
   const { locker, links } = stage.client({ ttlMs: 10_000 });
   for (const link of links) link.hang();
   expect(await stage.lasting(locker.acquire("key", { waitMs: 200 }))).toBeLessThanOrEqual(1_300);
+});
+
+test("servers that reject a new locker's only key don't prolong its wait", async () => {
+  const stage = createStage();
+  const { locker, links } = stage.client({ ttlMs: 10_000 });
+  for (const link of links)
+    link.refuse(new BackendError("BACKEND_WRONG_TYPE", { backend: link.name, detail: "a list" }));
+  expect(await stage.lasting(locker.acquire("key", { waitMs: 200 }))).toBeLessThanOrEqual(300);
 });
 
 test("an abort and close() end the wait at once", async () => {
