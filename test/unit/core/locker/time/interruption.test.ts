@@ -33,11 +33,11 @@ test("a deadline fires once, on time", async () => {
   expect(overAt).toEqual([100]);
 });
 
-test("a deadline that passed during a stall fires one tick later, after replies were read", async () => {
+test("a deadline that passed during a stall gives the servers as long again, up to 100 ms", async () => {
   const { time, process, overAt } = started(100);
   process.stall(200);
   await time.advance(500);
-  expect(overAt).toEqual([201]);
+  expect(overAt).toEqual([300]);
 });
 
 test("a cancelled deadline never fires, even while replies are being read", async () => {
