@@ -135,7 +135,7 @@ export const UNTRUSTED: readonly { readonly name: string; readonly files: Files;
         "core/locker/wait": "*",
         "core/locker/time": "*",
         "core/locker/vote": "straggler-wait",
-        "core/locker/query": "await-connections stored-settings",
+        "core/locker/query": "await-connections stored-settings read-locks",
         "core/locker/servers": "first-contact",
         "core/protocol": "key-queue",
         "core/tuning": "*",
