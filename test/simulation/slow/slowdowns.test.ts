@@ -89,8 +89,8 @@ describe.each(DURABLE)("on %s", (store) => {
     expect(lostLeases).toBe(0);
   });
 
-  test("commits of two seconds fail no call, and commits of four cost no default lease", async () => {
-    const changes = { ...PATIENT, holderTtlMs: undefined, slowMs: 90_000 };
+  test("commits of two seconds fail no call with the default wait, and commits of four cost no default lease", async () => {
+    const changes = { waitMs: undefined, holderTtlMs: undefined, slowMs: 90_000 };
     expect(await run(store, { commitMs: 2_000 }, changes)).toMatchObject({ failedCalls: 0, lostLeases: 0 });
     expect((await run(store, { commitMs: 4_000 }, changes)).lostLeases).toBe(0);
   });
@@ -179,7 +179,8 @@ test.each<[StoreKind, Slowdown]>([
   "a host on %s is no longer throttled a minute after its route has grown to %o",
   async (store, slowdown) => {
     const { slowRate } = await run(store, slowdown, { ...BUSY, adaptMs: 60_000 });
-    expect(slowRate).toBeGreaterThan((store === "mysql" ? 0.4 : 0.9) * BUSY.callsPerSecond);
+    // Its one connection to MySQL can't serve all of these calls at that distance.
+    expect(slowRate).toBeGreaterThan(store === "mysql" ? 2 * plainRate(700) : 0.9 * BUSY.callsPerSecond);
   },
 );
 
