@@ -53,7 +53,7 @@ export class Wait {
     return leftMs === 0 || this.ofCall === this ? leftMs : Math.min(leftMs, this.mayStartForMs(at));
   }
 
-  /** What is left of the call's time. Until then, it repeats attempts that bring no clear answer. */
+  /** What is left of the call's time, before its grace. */
   timeLeftMs(now: Instant = this.#context.system.now()): number {
     return wholeMs(this.#untilTimeIsUpMs(now));
   }

@@ -24,7 +24,7 @@ function askMany(locker: Locker): { keys: Promise<boolean[]>; reports: Promise<b
   };
 }
 
-test("a burst stays below the circuit breaker's limit, even on a backend that the quorum doesn't wait for", async () => {
+test("a burst has few requests in flight, even on a backend that the quorum doesn't wait for", async () => {
   const { stage, locker, links, events } = await startedStage({ ttlMs: 10_000 });
   await stage.wait(locker.acquire("0"));
   links.forEach((link, i) => link.setDelay({ toMs: i === 2 ? [150, 150] : [1, 1], backMs: [1, 1] }));
