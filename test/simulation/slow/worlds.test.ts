@@ -74,5 +74,5 @@ function describeWorlds({ firstSeed, inside, outside }: Worlds): void {
 
 describeWorlds({ firstSeed: 1, inside: 5, outside: 5 });
 describe("with more seeds", { tags: ["nightly"] }, () =>
-  describeWorlds({ firstSeed: 6, inside: 12, outside: 10 }),
+  describeWorlds({ firstSeed: 6, inside: 24, outside: 10 }),
 );
