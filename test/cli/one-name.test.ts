@@ -2,7 +2,7 @@
 import { mkdirSync, readdirSync, realpathSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
-import type { ServerChange } from "../../src/core/admin/change-servers.js";
+import type { ServerChange } from "../../src/core/admin/change-plan.js";
 import { describeWithServer } from "../tools/servers/needs.js";
 import { useDeployment } from "./deployment.js";
 import { MAIN, test } from "./running-cli.js";

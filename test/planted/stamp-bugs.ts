@@ -134,12 +134,8 @@ export const STAMP_BUGS: readonly StampBug[] = [
   {
     without: "a change retires the servers first",
     edits: [
-      edit(
-        CHANGE_SERVERS,
-        "writeStamp(core, each.endpoint, each.identity?.incarnation as string, retired(each, servers, next))",
-        "each.identity?.incarnation",
-      ),
-      edit(CHANGE_SERVERS, "await saveAll(core, servers, options, { areAllRetired: true });", ""),
+      edit(CHANGE_SERVERS, "reached.map(retire)", "reached.map((each) => each.identity?.incarnation)"),
+      edit(CHANGE_SERVERS, "await saveAll(core, change, options, { areAllRetired: true });", ""),
     ],
     incident: "a change reaches only one server before it fails",
     harm: TWO_HOLDERS,
@@ -149,6 +145,38 @@ export const STAMP_BUGS: readonly StampBug[] = [
     edits: [edit(LIST_CHANGE, "old.servers.length - reached.length < old.quorum", "reached.length > 0")],
     incident: "a change leaves out a quorum of the old list",
     harm: TWO_HOLDERS,
+  },
+  {
+    without: "only the stored voters count for a takeover",
+    edits: [edit(LIST_CHANGE, "&& !isStoredVoters(old)", "")],
+    incident: "a takeover reaches only one of the stored voters, and a server that was removed from them",
+    harm: TWO_HOLDERS,
+  },
+  {
+    without: "a takeover also ends the quorum of the previous voters",
+    edits: [
+      edit("src/core/protocol/stored-voters", "Math.min(Number(quorum), previousQuorum)", "Number(quorum)"),
+    ],
+    incident: "a takeover meets an interrupted change of the stored voters",
+    harm: TWO_HOLDERS,
+  },
+  {
+    without: "a change stamps a server that has become blank",
+    edits: [edit(CHANGE_SERVERS, "found.stamp === undefined || votesFor(next, found)", "false")],
+    incident: "a change retires and stamps a server that keeps losing its record",
+    harm: "run it again",
+  },
+  {
+    without: "a change stops if an old stamp has come back",
+    edits: [edit(CHANGE_SERVERS, "found.stamp === undefined || votesFor(next, found)", "true")],
+    incident: "a backup brings the old stamp back while a change waits for the old leases",
+    harm: TWO_HOLDERS,
+  },
+  {
+    without: "a change of settings keeps the stored addresses",
+    edits: [edit(LIST_CHANGE, "!found.every((each) => hasSettingsOf(kept, each))", "false")],
+    incident: "an operator changes a setting through a tunnel, and is interrupted",
+    harm: REFUSED,
   },
   {
     without: "a change reaches every new server",
@@ -166,14 +194,14 @@ export const STAMP_BUGS: readonly StampBug[] = [
   },
   {
     without: "a change saves the retired stamps",
-    edits: [edit(CHANGE_SERVERS, "await saveAll(core, servers, options, { areAllRetired: true });", "")],
+    edits: [edit(CHANGE_SERVERS, "await saveAll(core, change, options, { areAllRetired: true });", "")],
     incident:
       "the old servers restart from their snapshots, after a change was killed at its first new stamp",
     harm: TWO_HOLDERS,
   },
   {
     without: "a change saves the new stamps",
-    edits: [edit(CHANGE_SERVERS, "await saveAll(core, servers, options); return", "return")],
+    edits: [edit(CHANGE_SERVERS, "await saveAll(core, change, options); return", "return")],
     incident: "all servers restart from their snapshots after a change",
     harm: REFUSED,
   },
@@ -221,7 +249,7 @@ export const STAMP_BUGS: readonly StampBug[] = [
   },
   {
     without: "listId replaces the hash of the addresses",
-    edits: [edit(LIST, "listId ?? (", "(")],
+    edits: [edit(LIST, "listId ?? defaultIdOf", "defaultIdOf")],
     incident: "a host with other names for the servers pins the id",
     harm: REFUSED,
   },

@@ -451,6 +451,80 @@ export const INCIDENTS = {
     else await world.contend([a, b, c], PROMPT_MS);
   },
 
+  async "a takeover reaches only one of the stored voters, and a server that was removed from them"(world) {
+    const [a, b, c] = (await world.deploy("DDD")) as Three;
+    const [removed] = (await world.deploy("D")) as Three;
+    // B and C keep their stamps, so that our client can stand in for one of the earlier version.
+    await a.storeVoters("d1/4.x/a/a.b.c/2/was:a.b.c.r");
+    await removed.storeVoters("d1/4.x/r/a.b.c/2/was:a.b.c.r");
+
+    if (await world.succeeds(world.change([a], { remove: [removed] })))
+      await competeApart(world, world.newHost([a, b, c], { without: [a] }), world.newHost([a]));
+  },
+
+  async "a takeover meets an interrupted change of the stored voters"(world) {
+    const old = await world.deploy("DDD");
+    const [d, e] = (await world.deploy("DD")) as Three;
+    await d.storeVoters("d1/3.x/d/a.b.c.d.e/4/was:a.b.c");
+    await e.storeVoters("d1/3.x/e/a.b.c.d.e/4/was:a.b.c");
+
+    if (await world.succeeds(world.change([d, e], {})))
+      await competeApart(world, world.newHost(old), world.newHost([d, e]));
+  },
+
+  async "a change retires and stamps a server that keeps losing its record"(world) {
+    const [a, b, c] = (await world.deploy("VVV")) as Three;
+    const settings = { maxValidityMs: TTL_MS / 3 };
+    await world.silence(await world.hold([a, b, c]));
+    const changing = world.change([a, b, c], settings);
+    void world.time.sleep(1_000 + world.upTo(10_000)).then(() => a.flush());
+
+    await changing;
+    await world.contend(world.newHost([a, b, c], settings), RECOVERY_MS);
+  },
+
+  async "a backup brings the old stamp back while a change waits for the old leases"(world) {
+    const [a] = (await world.deploy("V")) as Three;
+    const restore = await a.backUp();
+    const settings = { maxValidityMs: TTL_MS / 10 };
+    const holder = world.newHost([a]);
+    const lease = await world.until(holder.locker.acquire(KEY, { ttlMs: TTL_MS, keepAlive: false }));
+    void world.time.sleep(1_000).then(async () => {
+      await restore();
+      await world.succeeds(holder.locker.acquire("report", { waitMs: 100 }));
+      await world.time.sleep(20_000);
+      await world.succeeds(lease.extend());
+      a.evict(KEY);
+    });
+
+    if (await world.succeeds(world.change([a], settings))) {
+      await world.until(world.newHost([a], settings).locker.acquire(KEY));
+      if (lease.remainingMs > 0) world.wrong.add("the lock has two holders");
+    }
+  },
+
+  async "an operator changes a setting through a tunnel, and is interrupted"(world) {
+    const servers = await world.deploy("VVD");
+    const settings = { maxValidityMs: world.pick([TTL_MS / 3, 2 * TTL_MS]) };
+    const options = { ...settings, hasOtherNames: true };
+    await world.silence(await world.hold(servers));
+    const [slow] = servers as Three;
+    const isLast = world.pick([
+      (): boolean => true,
+      ({ isRetired }: Stamp): boolean => (slow.losesStamps = !isRetired),
+    ]);
+    await world.interruptChange(servers, options, isLast);
+    slow.losesStamps = false;
+
+    // A command that has finished would rename the servers when it is repeated.
+    if (
+      (await world.until(world.tryToHold(world.newHost(servers, settings), "report"))) ===
+      "DEPLOYMENT_MISMATCH"
+    )
+      await world.change(servers, options);
+    await world.contend(world.newHost(servers, settings), 2 * RECOVERY_MS);
+  },
+
   async "a change reaches none of the old servers"(world) {
     const old = await world.deploy("VVV");
     const next = world.newServers("VVV");

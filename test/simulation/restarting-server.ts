@@ -69,6 +69,16 @@ export class RestartingServer {
     return true;
   }
 
+  /** Resolves to a function that restarts the server with the data that it has now. */
+  async backUp(): Promise<() => Promise<void>> {
+    await this.save();
+    const backup = this.#snapshot;
+    return () => {
+      this.#snapshot = backup;
+      return this.restartFromSnapshot();
+    };
+  }
+
   async restartFromSnapshot(): Promise<void> {
     const { records = [], metadata } = this.#snapshot ?? {};
     this.restart();
@@ -83,6 +93,13 @@ export class RestartingServer {
     const untilMs = Math.ceil(now.atMostMs) + Number(lengthMs);
     const text = [format, `v.${origin}.0.older`, untilMs, lengthMs, ...rest].join(" ");
     await this.#direct.swapMetadata(text, metadata?.version, origin);
+  }
+
+  /** Replaces the metadata record with one of the format before stamps. `voters` is that field's text. */
+  async storeVoters(voters: string): Promise<void> {
+    const { metadata, origin } = await this.#direct.read([], { mayLockForMs: undefined });
+    const { incarnation } = parseMetadata(metadata?.value ?? "") ?? {};
+    await this.#direct.swapMetadata(`ql1 ${incarnation} 30000 0 ${voters} - 0 0`, metadata?.version, origin);
   }
 
   /** Evicts the record of a lock, or one of another application's keys. */

@@ -18,6 +18,8 @@ import { chosenStores, describeStore, start, type After, type StoreOfKind } from
 const SETTINGS = { ...DEPLOYMENT, maxValidityMs: 30_000, quarantineMs: 33_000, tokenRetentionMs: HOUR_MS };
 const OWNER = "5ec2e7~3600000:web-1";
 const MARK = { key: "held", token: 42 };
+/** What follows the incarnation in the metadata record of commit 189970f9, on a lone server. */
+const STORED_VOTERS = "1000 0 874c9809/2.0/7e1d1f9c/7e1d1f9c/1 - 0 1799169875148 length=1022";
 /** What earlier releases have written, by kind of store. */
 const OLDER_SAMPLES: Readonly<Record<string, readonly string[]>> = { mysql: ["mysql-0.1"] };
 
@@ -58,6 +60,29 @@ function itKeepsItsFormat(store: StoreOfKind): void {
     },
   );
 
+  test("is taken over from a record that stores voters, with its lock, counter and job record", async ({
+    after,
+    locker,
+  }) => {
+    const { sample, raw, backend, counter, fill } = await setUp(store, after);
+    const earlier = mapTexts(sample, (text) => text.replace(/^(ql1 \S+) .*/, `$1 ${STORED_VOTERS}`));
+    const jobs = (await readSample("job-records")) as Record<string, Data>;
+    await raw.load(fill(merged(earlier, jobs[store.kind]) as Data));
+    const client = locker({ backends: [backend], maxValidityMs: 1_000, clockSkewMs: 0 });
+    await expect(client.tryAcquire("counted")).rejects.toThrow(/an earlier version/);
+
+    expect(await client.admin.changeServers()).toMatchObject({ isUpgrade: true });
+    expect(await client.withLock("counted", { waitMs: 30_000 }, ({ token }) => token)).toBe(counter + 1);
+    expect(await client.tryAcquire("held")).toBeUndefined();
+
+    if (store.kind !== "memcached") {
+      const listed = [];
+      for await (const { key } of client.admin.list()) listed.push(key);
+      expect(listed).toEqual(["held"]);
+    }
+    expect(JSON.stringify(await raw.dump())).toContain("0 3 * * *");
+  });
+
   test("changes nothing on a server whose metadata record only a newer version can read", async ({
     after,
   }) => {
@@ -92,14 +117,28 @@ async function setUp(store: StoreOfKind, after: After, sampleName: string = stor
   const session = openSession(backend, { ...SETTINGS, list }, { newId: () => "c0ffee" });
   after(() => session.close());
 
-  const file = await readFile(new URL(`./format/${sampleName}.yaml`, import.meta.url), "utf8");
-  const { data: sample, ...parsed } = parse(file) as { readonly address: string; readonly data: Data };
+  const { data: sample, ...parsed } = (await readSample(sampleName)) as {
+    readonly address: string;
+    readonly data: Data;
+  };
   const address = parsed.address.replace("<port>", String(server.port)).replace("<dir>", server.dir);
 
   const nowMs = Date.now();
   // Ahead of the clock, so that the next token depends on it.
   const counter = (nowMs + 2 * HOUR_MS) * 1_000;
   return { sample, raw, backend, address, stamp, session, counter, ...placeholdersOf(raw, server, nowMs) };
+}
+
+async function readSample(name: string): Promise<unknown> {
+  return parse(await readFile(new URL(`./format/${name}.yaml`, import.meta.url), "utf8"));
+}
+
+function merged(data: unknown, more: unknown): unknown {
+  if (Array.isArray(data)) return data.concat(more);
+  if (data === undefined) return more;
+  const own = data as Record<string, unknown>;
+  const added = Object.entries(more as object).map(([name, value]) => [name, merged(own[name], value)]);
+  return { ...own, ...Object.fromEntries(added) };
 }
 
 for (const store of await chosenStores()) {

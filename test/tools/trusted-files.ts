@@ -102,8 +102,8 @@ export const FEATURES: readonly { readonly name: string; readonly files: Files; 
   {
     name: "`change-servers`",
     files: {
-      "core/admin": "change-servers long-locks list inspect",
-      "core/protocol": "list-change key-status",
+      "core/admin": "change-servers change-plan long-locks list inspect",
+      "core/protocol": "list-change stored-voters key-status",
       "core/locker/query": "holders read-queue read-keys",
       "operator/cli/commands": "change-servers",
     },

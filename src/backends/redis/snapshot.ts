@@ -21,7 +21,7 @@ export class Snapshot {
   }
 
   /** See `Store.save`. */
-  async save(): Promise<boolean> {
+  async save({ dryRun = false }: { readonly dryRun?: boolean } = {}): Promise<boolean> {
     const field = infoFields(String(await this.#runner.command("INFO")));
     // The append-only file is synced within about a second.
     if (field("aof_enabled") === "1") return true;
@@ -36,6 +36,7 @@ export class Snapshot {
     }
 
     if (!(await this.#needsSnapshot(field))) return true;
+    if (dryRun) return false;
     // A snapshot that is already being written may have the previous stamp.
     if (!isSaving && (await this.#start())) this.#startedOn = runId;
     return false;

@@ -14,6 +14,6 @@ export type { HolderReport, LockReport } from "./inspect-lock.js";
 export type { LongLock } from "./long-locks.js";
 export type { KeyListing, ListCoverage, ListedBackend } from "./list.js";
 export type { QuarantineReport, RaisedCounter, RaiseTokenReport } from "./repair.js";
-export type { ChangeProgress, ChangeServersOptions, ServerChange, ServerList } from "./change-servers.js";
+export type { ChangeProgress, ChangeServersOptions, ServerChange, ServerList } from "./change-plan.js";
 export type { ListOptions } from "../options/calls.js";
 export type { KeyState, LockRole } from "../protocol/key-status.js";

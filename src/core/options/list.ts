@@ -28,14 +28,18 @@ export function resolveList(
     throw new InvalidOptionError("listId", rule, listId);
   }
 
-  const addresses = backends.map(fullAddressOf).sort();
   const durable = restartGuard === "off" ? [] : backends.filter(({ capabilities }) => capabilities.durable);
   return {
-    id: listId ?? (backends.length === 1 ? ONE_SERVER : idOf(addresses.join("\n"))),
+    id: listId ?? defaultIdOf(backends),
     servers: backends.map(stampedAddressOf).sort(),
     durable: durable.length,
     quorum,
   };
+}
+
+/** The id of a list that has no `listId`. */
+export function defaultIdOf(backends: readonly Backend[]): string {
+  return backends.length === 1 ? ONE_SERVER : idOf(backends.map(fullAddressOf).sort().join("\n"));
 }
 
 /** A backend's address as a stamp stores it, and as errors show it, such as "10.0.0.1:6379/0/ql". */

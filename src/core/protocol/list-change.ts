@@ -5,7 +5,8 @@
  * once, a change from ABC to ABD that is interrupted after A would leave B and C to the old list, and let the
  * new list add D to A.
  */
-import { isSameList, type List, type Stamp } from "./stamp.js";
+import { isSameList, NO_LIST, type List, type Stamp } from "./stamp.js";
+import { isStoredVoters } from "./stored-voters.js";
 
 /** A server of the new list, or one that is being removed. */
 export interface ChangedServer {
@@ -16,6 +17,73 @@ export interface ChangedServer {
   readonly stamp: Stamp | undefined;
   /** It votes for the new list already. */
   readonly isOwn: boolean;
+}
+
+/** A server as it was read, before the new list is known. */
+export interface FoundServer extends Omit<ChangedServer, "isOwn"> {
+  /** Its record was written with the durability that the new list gives it. */
+  readonly hasSameDurability: boolean;
+}
+
+/** The list that an operator has asked for. */
+export interface WantedList extends List {
+  /** The id is a `listId`, and not a hash of the addresses. */
+  readonly isPinned: boolean;
+}
+
+/**
+ * Decides which list to stamp, and gives each server the name by which the stamps know it.
+ *
+ * An operator may reach the servers through forwarded ports. If a change of settings stamped those addresses,
+ * the application would be refused. So it keeps the stored addresses, and the id that goes with them.
+ */
+export function resolveChange<Found extends FoundServer>(
+  found: readonly Found[],
+  { isPinned, ...wanted }: WantedList,
+): { readonly next: List; readonly servers: readonly (Found & ChangedServer)[] } {
+  const stored = listOfExactly(found);
+  const kept = stored && { ...wanted, id: stored.id, servers: stored.servers };
+  const keepsAddresses =
+    kept !== undefined &&
+    kept.servers.join() !== wanted.servers.join() &&
+    (isPinned ? kept.id === wanted.id : !found.every((each) => hasSettingsOf(kept, each)));
+
+  const next = keepsAddresses ? kept : wanted;
+  const servers = found.map((each, index) => ({
+    ...each,
+    // We can't tell which stored address is whose, but each server has one, and the rules only count them.
+    address: keepsAddresses ? (kept.servers[index] as string) : each.address,
+    stamp: each.stamp && withVotersNamed(each.stamp, found),
+    isOwn: votesFor(next, each),
+  }));
+  return { next, servers };
+}
+
+export function votesFor(list: List, server: Pick<FoundServer, "stamp" | "hasSameDurability">): boolean {
+  return server.stamp?.isRetired === false && hasSettingsOf(list, server);
+}
+
+function hasSettingsOf(
+  list: List,
+  { stamp, hasSameDurability }: Pick<FoundServer, "stamp" | "hasSameDurability">,
+): boolean {
+  return stamp !== undefined && isSameList(stamp, list) && hasSameDurability;
+}
+
+/** The list whose servers these are, going by their stamps alone. Undefined if any is added or removed. */
+function listOfExactly(found: readonly FoundServer[]): List | undefined {
+  const list = found[0]?.stamp;
+  if (list === undefined || list.quorum === NO_LIST || isStoredVoters(list)) return undefined;
+  const belongs = ({ isRemoved, stamp }: FoundServer): boolean =>
+    !isRemoved && stamp?.id === list.id && stamp.servers.join() === list.servers.join();
+  return found.length === list.servers.length && found.every(belongs) ? list : undefined;
+}
+
+/** Replaces the id of each stored voter that has replied with its address. Other stamps have no such ids. */
+function withVotersNamed(stamp: Stamp, found: readonly FoundServer[]): Stamp {
+  if (!isStoredVoters(stamp)) return stamp;
+  const addressOf = (id: string): string => found.find((each) => each.stamp?.id === id)?.address ?? id;
+  return { ...stamp, servers: stamp.servers.map(addressOf).sort() };
 }
 
 /**
@@ -87,23 +155,44 @@ function isOldListUnknown(servers: readonly ChangedServer[], lists: readonly Lis
 
 /**
  * True if every quorum of `old` includes a server that has replied. One that has lost its stamp, or has the
- * new one already, is recognized by its address.
+ * new one already, is recognized by its address. So is a stored voter, because a server that was removed from
+ * the voters has the same record as those that remain.
  */
 export function meetsEveryQuorum(old: List, servers: readonly ChangedServer[]): boolean {
+  const hasStamp = ({ stamp }: ChangedServer): boolean =>
+    stamp !== undefined && isSameList(stamp, old) && !isStoredVoters(old);
   const reached = servers.filter(
-    ({ hasReplied, stamp, address }) =>
-      hasReplied && ((stamp !== undefined && isSameList(stamp, old)) || old.servers.includes(address)),
+    (each) => each.hasReplied && (hasStamp(each) || old.servers.includes(each.address)),
   );
   return old.servers.length - reached.length < old.quorum;
+}
+
+/**
+ * True if a server may be retired although its record has changed since the plan was made. A cache evicts the
+ * record all the time, and the old clients stamp it again. But the plan hasn't shown that any other list
+ * loses its quorum.
+ */
+export function isCoveredBy(servers: readonly ChangedServer[], stamp: Stamp | undefined): boolean {
+  return stamp === undefined || (!stamp.isRetired && listsOn(servers).some((old) => isSameList(old, stamp)));
+}
+
+/**
+ * True if the new list has exactly the servers of every old one. Any two majorities of them overlap, so a
+ * long lock goes on excluding others. That isn't so if ABC becomes ABD, and the lock is on A and C.
+ */
+export function keepsLongLocks(servers: readonly ChangedServer[], next: List): boolean {
+  const lists = listsOn(servers);
+  return (
+    lists.length > 0 &&
+    !servers.some(({ isRemoved }) => isRemoved) &&
+    lists.every((old) => old.servers.join() === next.servers.join())
+  );
 }
 
 /** The longest that a lease of any list on these servers can be valid. */
 export function longestValidityMs(servers: readonly ChangedServer[], next: List): number {
   return Math.max(next.maxValidityMs, ...servers.map(({ stamp }) => stamp?.maxValidityMs ?? 0));
 }
-
-/** The quorum in the stamp of a server that was blank when it was retired. */
-const NO_LIST = 0;
 
 /**
  * The stamp that retires a server. It keeps what a repeated command needs to know: the server's old list. A

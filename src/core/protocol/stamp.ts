@@ -38,6 +38,9 @@ export interface Stamp extends List {
   readonly isRetired: boolean;
 }
 
+/** The quorum in a stamp that names no list, such as that of a server that was blank when it was retired. */
+export const NO_LIST = 0;
+
 export function isSameList(a: List, b: List): boolean {
   return (
     a.id === b.id &&

@@ -4,6 +4,7 @@
 import { randomBytes } from "node:crypto";
 import type { BackendIdentity, Blank, Deployment, Quarantined, StatusReply } from "../store/backend.js";
 import {
+  durabilityOf,
   hasNewerFormat,
   hasOtherStamp,
   intactForMs,
@@ -71,15 +72,15 @@ export class MetadataReader {
     return metadataStamped(current, write, { expected: this.#expectedIn(seen), fresh });
   }
 
-  hasOtherStamp(metadata: Metadata, seen: Read<unknown>): boolean {
-    return hasOtherStamp(metadata, this.#expectedIn(seen));
+  hasSameDurability(metadata: Metadata): boolean {
+    return durabilityOf(metadata) === durabilityFor(this.#options.deployment, this.#options.durable);
   }
 
   /** Throws `BACKEND_METADATA_MISMATCH`, so that the backend only votes for clients with its stamp. */
   rejectOtherStamp(metadata: Metadata, seen: Read<unknown>): void {
     const { name, location } = this.#options;
-    if (this.hasOtherStamp(metadata, seen))
-      throw otherStamp(name, metadata, this.#expectedIn(seen), location);
+    const expected = this.#expectedIn(seen);
+    if (hasOtherStamp(metadata, expected)) throw otherStamp(name, metadata, expected, location);
   }
 
   /**

@@ -36,7 +36,8 @@ await describeWithServers(
       }
 
       const two = locker({ ...QUICK, backends: backendsOn(three.slice(0, 2), client) });
-      await two.admin.changeServers({ remove: backendsOn(three.slice(2), client) });
+      const { snapshotting } = await two.admin.changeServers({ remove: backendsOn(three.slice(2), client) });
+      expect(snapshotting).toHaveLength(3);
       for (const each of three) await each.restart("kept");
       expect(await Promise.all(three.map(stampOn))).toMatchObject([
         { servers: [expect.any(String), expect.any(String)], isRetired: false },

@@ -8,6 +8,7 @@ import { confirm } from "../confirm.js";
 import { EXIT } from "../exit-codes.js";
 import { withLocker, withOperatorLocker } from "../open-locker.js";
 import { wrapped } from "../output/layout.js";
+import { stampedAddressLines } from "../output/stamped-addresses.js";
 import { print } from "../output/terminal.js";
 
 const RISK_OF_FORCING =
@@ -20,12 +21,14 @@ export async function init(args: Arguments): Promise<number> {
   const force = args.has("force");
   // After --force, the missing backends and the quarantine would read as a failure.
   const withBackends = force ? withLocker : withOperatorLocker;
-  return withBackends(await readCommonOptions(args), async (locker, { deployment }) => {
+  return withBackends(await readCommonOptions(args), async (locker, resolved) => {
+    const { deployment } = resolved;
     if (force) await confirm("init", args, `${wrapped(RISK_OF_FORCING)}\nContinue without them?`);
     const report = await locker.admin.bootstrap({ force });
     print(
       wrapped(reportText(report, deployment.restartGuard === "off" ? "at once" : "after its quarantine")),
     );
+    if (report.outcome !== "in-use") for (const line of stampedAddressLines(resolved)) print(wrapped(line));
     return EXIT.ok.code;
   });
 }

@@ -1,5 +1,7 @@
 import { describe, expect, test } from "vitest";
-import type { ChangeServersOptions, ServerChange } from "../../../../src/core/admin/change-servers.js";
+import type { ChangeServersOptions, ServerChange } from "../../../../src/core/admin/change-plan.js";
+import type { Stamp } from "../../../../src/core/protocol/stamp.js";
+import type { BackendSession, Deployment } from "../../../../src/core/store/backend.js";
 import { createLocker, type Backend } from "../../../../src/index.js";
 import { faulty } from "../../../../src/testing/index.js";
 import { RestartingServer } from "../../../simulation/restarting-server.js";
@@ -22,6 +24,8 @@ import {
   stampsOn,
   without,
 } from "../locker/servers/scenes.js";
+
+type Save = NonNullable<BackendSession["save"]>;
 
 const OLD = "b1 b2 b3";
 const NEW = "b1 b2 b4";
@@ -113,11 +117,12 @@ describe("a change", () => {
     await startedClient(stage, { of: ABC });
     const saved: (string | undefined)[] = [];
     const first = stage.memoryBackends[0] as Backend;
-    const save = async (): Promise<boolean> => saved.push((await stampsOn(stage))[0]) % 2 === 0;
+    const save: Save = async (how) =>
+      how?.dryRun !== true && saved.push((await stampsOn(stage))[0]) % 2 === 0;
     const saving: Backend = { ...first, open: (deployment) => ({ ...first.open(deployment), save }) };
     const backends = [saving, ...removed(stage, [1, 3])];
     const { admin } = createLocker({ backends, maxValidityMs: 60_000, system: stage.time.process() });
-    await stage.wait(admin.changeServers());
+    expect(await stage.wait(admin.changeServers())).toMatchObject({ snapshotting: ["b1"] });
     expect(saved).toEqual(["retired", "retired", NEW, NEW]);
   });
 
@@ -132,7 +137,8 @@ describe("a change", () => {
       await server.save();
 
       let saves = 0;
-      const save = async (): Promise<boolean> => {
+      const save: Save = async (how) => {
+        if (how?.dryRun === true) return false;
         if (++saves === crashing) await server.restartFromSnapshot();
         return server.save();
       };
@@ -161,14 +167,110 @@ describe("a change", () => {
     await expectWaitsFor(stage, lease, client);
   });
 
+  test("doesn't add the time for a snapshot to its wait for the old leases", async () => {
+    const stage = createStage({ n: 1 });
+    await startedClient(stage);
+    const only = stage.memoryBackends[0] as Backend;
+    const savedAtMs = stage.time.trueMs() + 20_000;
+    const save: Save = async () => stage.time.trueMs() >= savedAtMs;
+    const backends = [{ ...only, open: (deployment: Deployment) => ({ ...only.open(deployment), save }) }];
+    const { admin } = createLocker({ backends, maxValidityMs: 5_000, system: stage.time.process() });
+    expect(await stage.lasting(admin.changeServers())).toBeLessThan(QUARANTINE_MS - 5_000);
+  });
+
+  test.for([0, 1, 2, 3, 4, 5])(
+    "finishes although a server loses its record before write %i",
+    async (losing) => {
+      const stage = createStage();
+      const lease = await frozenHolder(stage, stage.client());
+      let writes = 0;
+      const beforeStamp = (position: number): unknown => writes++ === losing && wipe(stage, [position]);
+      await change(stage, stage.client({ maxValidityMs: 90_000, beforeStamp }));
+      await expectWaitsFor(stage, lease, stage.client({ maxValidityMs: 90_000 }));
+    },
+  );
+
+  test("stops at a list that has stamped a server since the plan was made", async () => {
+    const stage = createStage({ n: 4 });
+    await startedClient(stage, { of: ABC });
+    const beforeStamp = async (position: number, { isRetired }: Stamp): Promise<void> => {
+      if (position !== 2 || !isRetired) return;
+      wipe(stage, [3]);
+      await stage.client({ of: [3] }).locker.admin.bootstrap();
+    };
+    await expect(change(stage, stage.client({ of: ABD, beforeStamp }))).rejects.toThrow(/run it again/);
+    expect((await stampsOn(stage))[3]).toBe("b4");
+  });
+
+  test("of settings alone keeps long locks, and so needs no force", async () => {
+    const stage = createStage();
+    const { locker } = stage.client();
+    await stage.wait(
+      (await stage.wait(locker.acquire("long", { ttlMs: 3_600_000, keepAlive: false }))).detach(),
+    );
+    const next = stage.client({ maxValidityMs: 5_000 });
+    expect(await change(stage, next)).toMatchObject({ longLocks: [], mayHideLongLocks: false });
+    expect(await stage.error(next.locker.acquire("long", { waitMs: QUARANTINE_MS }))).toMatchObject({
+      code: "LOCK_HELD",
+    });
+  });
+
+  test.for<ClientOptions>([{ maxValidityMs: 5_000 }, { quorum: 3 }, { restartGuard: "off" }])(
+    "to %o through a tunnel keeps the stored addresses, and can be repeated with their id",
+    async (settings) => {
+      const stage = createStage();
+      await startedClient(stage);
+      const tunnel = { ...settings, aliases: ABC };
+      const { to } = await change(stage, stage.client(tunnel));
+      expect(to.servers.join(" ")).toBe(OLD);
+
+      expect(await change(stage, stage.client({ ...tunnel, listId: to.id }))).toMatchObject({
+        isNeeded: false,
+      });
+      await stage.wait(stage.client(settings).locker.acquire("job", { waitMs: QUARANTINE_MS }));
+    },
+  );
+
+  test("of names alone renames the servers", async () => {
+    const stage = createStage();
+    const old = await startedClient(stage);
+    const renamed = stage.client({ aliases: ABC });
+    await change(stage, renamed);
+    await stage.wait(renamed.locker.acquire("job", { waitMs: QUARANTINE_MS }));
+    expect(await stage.error(old.locker.acquire("other"))).toMatchObject(MISMATCH);
+  });
+
+  test("advises on a stamp that was copied from another deployment, and leaves that one alone", async () => {
+    const stage = createStage({ n: 6 });
+    const production = await startedClient(stage, { of: ABC });
+    const staging = await startedClient(stage, { of: DEF });
+    const { stamp } = await stage.session(0).readStamp({ readOnly: true });
+    const { identity } = await stage.session(3).readStamp({ readOnly: true });
+    const copy = {
+      incarnation: identity?.incarnation as string,
+      stamp: stamp as Stamp,
+      skipsQuarantine: false,
+    };
+    await stage.session(3).writeStamp(copy);
+
+    await expect(change(stage, staging)).rejects.toThrow(
+      /list on b4 .*never remove them.*copy.*othersAreStopped/,
+    );
+    await change(stage, staging, { othersAreStopped: true, force: true });
+    await stage.wait(production.locker.acquire("job", { waitMs: 0 }));
+    await stage.wait(staging.locker.acquire("job", { waitMs: QUARANTINE_MS }));
+  });
+
   test("is only planned by planServerChange", async () => {
     const stage = createStage({ n: 4 });
     await startedClient(stage, { of: ABC });
     const { locker, links } = stage.client({ of: ABD });
     expect(await stage.wait(locker.admin.planServerChange())).toEqual({
-      from: [{ servers: ["b1", "b2", "b3"], quorum: 2, maxValidityMs: 60_000 }],
-      to: { servers: ["b1", "b2", "b4"], quorum: 2, maxValidityMs: 60_000 },
+      from: [{ id: expect.any(String), servers: ["b1", "b2", "b3"], quorum: 2, maxValidityMs: 60_000 }],
+      to: { id: expect.any(String), servers: ["b1", "b2", "b4"], quorum: 2, maxValidityMs: 60_000 },
+      isUpgrade: false,
       isNeeded: true,
+      snapshotting: [],
       pauseMs: expect.closeTo(QUARANTINE_MS, -3),
       longLocks: [],
       mayHideLongLocks: false,

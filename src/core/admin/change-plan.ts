@@ -1,0 +1,303 @@
+/** The first step of `change-servers.ts`: reads the servers, and plans the change or refuses it. */
+import { formatList, formatValue } from "../errors/format.js";
+import { InvalidOptionError, SameBackendError, type BackendError } from "../errors/errors.js";
+import { optionNames, rejectUnknownOptions } from "../errors/validate.js";
+import type { WithSystem, WithSettings, WithReporter, WithLifecycle } from "../locker/parts.js";
+import type { WithServers } from "../locker/servers/servers.js";
+import { createCore } from "../locker/create-core.js";
+import type { Endpoint } from "../locker/endpoint/endpoint.js";
+import { awaitConnections } from "../locker/query/await-connections.js";
+import { query } from "../locker/query/query.js";
+import { defaultIdOf, stampedAddressOf } from "../options/list.js";
+import { checkBackend } from "../options/locker.js";
+import { unreachable } from "../protocol/assert.js";
+import {
+  changeVerdict,
+  keepsLongLocks,
+  listsOn,
+  longestValidityMs,
+  meetsEveryQuorum,
+  resolveChange,
+  type ChangedServer,
+  type FoundServer,
+} from "../protocol/list-change.js";
+import { listOf, type List } from "../protocol/stamp.js";
+import { isStoredVoters } from "../protocol/stored-voters.js";
+import { quarantineMs } from "../protocol/validity.js";
+import type { Backend, StampReading } from "../store/backend.js";
+import { findLongLocks, type LongLock } from "./long-locks.js";
+
+type Parts = WithSystem & WithSettings & WithReporter & WithLifecycle & WithServers;
+
+/** Options for `locker.admin.changeServers`. */
+export interface ChangeServersOptions {
+  /**
+   * The old servers that the new list lacks. You may leave out dead ones, as long as they are too few for a
+   * quorum of the old list.
+   */
+  readonly remove?: readonly Backend[] | undefined;
+  /**
+   * Confirms that your clients will never again reach the old servers that don't respond, or aren't given:
+   * they are switched off permanently, or only a copy of another deployment's data names them. If your
+   * clients reach a quorum of them after all, a lock can have two holders. Default false.
+   */
+  readonly othersAreStopped?: boolean | undefined;
+  /**
+   * Goes ahead although that may free long locks: those in {@link ServerChange.longLocks}, or any that can't
+   * be listed. Default false.
+   */
+  readonly force?: boolean | undefined;
+  /** Stops the change, which then rejects with `ABORTED`. Locking stays paused until you repeat the call. */
+  readonly signal?: AbortSignal | undefined;
+  readonly onProgress?: ((progress: ChangeProgress) => void) | undefined;
+}
+
+/** A list of servers, as their stamps show it. */
+export interface ServerList {
+  /** The `listId` with which a client may know these servers by other addresses. */
+  readonly id: string;
+  /** The addresses, each with its namespace. */
+  readonly servers: readonly string[];
+  readonly quorum: number;
+  readonly maxValidityMs: number;
+}
+
+/** What `changeServers` does, or would do. */
+export interface ServerChange {
+  /** The lists that the servers were stamped for. There are several after a mistake or an interruption. */
+  readonly from: readonly ServerList[];
+  /** A change of settings alone keeps the stored addresses, so you can run it through forwarded ports. */
+  readonly to: ServerList;
+  /** True if an earlier version of quorum-lock has used the servers. Its job records no longer count. */
+  readonly isUpgrade: boolean;
+  /** False if the servers have the new stamp already. */
+  readonly isNeeded: boolean;
+  /** Roughly for how long no lock is granted, in milliseconds. */
+  readonly pauseMs: number;
+  /** The names of the backends that must write a snapshot during the pause, which adds to `pauseMs`. */
+  readonly snapshotting: readonly string[];
+  /** The detached and long locks that would outlast the pause, and so may be freed early. */
+  readonly longLocks: readonly LongLock[];
+  /** True if there may be more of those, because too many old servers can't list their keys. */
+  readonly mayHideLongLocks: boolean;
+}
+
+/**
+ * - "waiting": the old leases may be valid for longer than the new quarantine lasts.
+ * - "saving": a server is replacing its snapshot, so that a restart can't bring back the old stamp.
+ * - "unsaved": a server can't do that, and the change goes on regardless.
+ */
+export type ChangeProgress =
+  | { readonly state: "waiting"; readonly waitMs: number }
+  | { readonly state: "saving"; readonly backend: string }
+  | { readonly state: "unsaved"; readonly error: BackendError };
+
+/** @internal */
+export interface Server extends ChangedServer, Connection {}
+
+interface Connection {
+  readonly endpoint: Endpoint;
+  readonly identity: StampReading["identity"];
+  readonly fault: BackendError | undefined;
+}
+
+/** The new and the removed servers, and the list to stamp on the former. @internal */
+export interface Change {
+  readonly servers: readonly Server[];
+  readonly next: List;
+}
+
+const OPTIONS = optionNames<ChangeServersOptions>({
+  remove: true,
+  othersAreStopped: true,
+  force: true,
+  signal: true,
+  onProgress: true,
+});
+
+/** See `Admin.planServerChange`. @internal */
+export function planServerChange(core: Parts, options: ChangeServersOptions): Promise<ServerChange> {
+  return withServers(core, options, { readOnly: true }, (change) => planOf(core, change, options));
+}
+
+/** Reads all servers, and keeps the removed ones open for as long as `use` takes. @internal */
+export async function withServers<T>(
+  core: Parts,
+  options: ChangeServersOptions,
+  how: { readonly readOnly: boolean },
+  use: (change: Change) => Promise<T>,
+): Promise<T> {
+  const backends = checkedOptions(options);
+  rejectStampless([...core.resolved.backends, ...backends]);
+  const removed = createCore({ ...core.resolved, backends, logger: undefined }, { system: core.system });
+  try {
+    await Promise.all([core, removed].map((each) => awaitConnections(each, "all", options.signal)));
+    const read = async (endpoint: Endpoint): Promise<FoundServer & Connection> => {
+      const answer = await query(core, endpoint, (session, requester) => session.readStamp(how, requester));
+      const isRemoved = removed.endpoints.includes(endpoint);
+      const server = { endpoint, address: stampedAddressOf(endpoint.backend), isRemoved };
+      if (answer.kind === "reply") return { ...server, ...answer.reply, hasReplied: true, fault: undefined };
+      return { ...server, ...SILENT, fault: answer.error };
+    };
+    const found = await Promise.all([...core.endpoints, ...removed.endpoints].map(read));
+
+    const wanted = listOf(core.resolved.deployment);
+    const isPinned = wanted.id !== defaultIdOf(core.resolved.backends);
+    return await use(resolveChange(found, { ...wanted, isPinned }));
+  } finally {
+    await Promise.all(removed.endpoints.map((endpoint) => endpoint.close()));
+  }
+}
+
+const SILENT = {
+  hasReplied: false,
+  stamp: undefined,
+  hasSameDurability: false,
+  identity: undefined,
+} as const;
+
+/** Returns the removed backends. */
+function checkedOptions(options: ChangeServersOptions): readonly Backend[] {
+  rejectUnknownOptions(options, OPTIONS, "the options of changeServers");
+  const { remove = [] } = options;
+  if (!Array.isArray(remove)) throw new InvalidOptionError("remove", "an array of backends", remove);
+  for (const name of ["othersAreStopped", "force"] as const) {
+    const { [name]: value = false } = options;
+    if (typeof value !== "boolean") throw new InvalidOptionError(name, "true or false", value);
+  }
+  return remove.map((backend: Backend, i) => checkBackend(`remove[${i}]`, backend));
+}
+
+function rejectStampless(backends: readonly Backend[]): void {
+  const { name } = backends.find(({ capabilities }) => capabilities.decidesAlone === true) ?? {};
+  if (name === undefined) return;
+  const message =
+    `nothing was changed: ${name} can't store a stamp, so it can't refuse clients. Stop all clients, wait ` +
+    "until their locks have expired, and start them with the new list or settings";
+  throw new InvalidOptionError("backends", "servers that store a stamp", name, message);
+}
+
+/** Throws if the change isn't safe. @internal */
+export async function planOf(
+  core: Parts,
+  { servers, next }: Change,
+  { othersAreStopped = false }: ChangeServersOptions,
+): Promise<ServerChange> {
+  rejectDuplicates(servers);
+  const isNeeded = checkVerdict(servers, next, othersAreStopped) === "ready";
+  const pauseMs = isNeeded ? quarantineFor(core, longestValidityMs(servers, next)) : 0;
+
+  const lists = listsOn(servers);
+  const changed = isNeeded ? servers.flatMap(({ hasReplied, endpoint }) => (hasReplied ? endpoint : [])) : [];
+  const mayFreeLocks = isNeeded && !keepsLongLocks(servers, next);
+  const { locks, listed } = await findLongLocks(core, mayFreeLocks ? changed : [], pauseMs);
+  const complete = servers.filter(({ endpoint }) => listed.includes(endpoint));
+  const distinct = new Map(lists.map(serverListOf).map((list) => [JSON.stringify(list), list]));
+  return {
+    from: [...distinct.values()],
+    to: serverListOf(next),
+    isUpgrade: servers.some(({ stamp }) => stamp !== undefined && isStoredVoters(stamp)),
+    isNeeded,
+    pauseMs,
+    snapshotting: await snapshottingAmong(core, changed),
+    longLocks: locks,
+    mayHideLongLocks:
+      mayFreeLocks && (lists.length === 0 || !lists.every((old) => meetsEveryQuorum(old, complete))),
+  };
+}
+
+/** A server that fails here can't save during the change either, which then reports it and doesn't wait. */
+async function snapshottingAmong(core: Parts, endpoints: readonly Endpoint[]): Promise<readonly string[]> {
+  const nameIfSnapshotting = async (endpoint: Endpoint): Promise<readonly string[]> => {
+    const isSaved = await query(core, endpoint, async (session) => session.save?.({ dryRun: true }));
+    return isSaved.kind === "reply" && isSaved.reply === false ? [endpoint.backend.name] : [];
+  };
+  return (await Promise.all(endpoints.map(nameIfSnapshotting))).flat();
+}
+
+const IF_YOURS =
+  "If they are your old servers, name them with remove (--remove), and make sure that they respond";
+const IF_STOPPED =
+  "If they are switched off permanently, confirm that with othersAreStopped (--others-are-stopped)";
+/** With `remove`, the command would retire the other deployment's servers. */
+const IF_FOREIGN =
+  "If they belong to another application or environment, never remove them. Give this one its own prefix if " +
+  "they share a server. If the stamp only came with a copy of their data, confirm with othersAreStopped too, " +
+  "which leaves them alone";
+
+/** Throws unless the change is safe. */
+function checkVerdict(
+  servers: readonly Server[],
+  next: List,
+  othersAreStopped: boolean,
+): "ready" | "unchanged" {
+  const verdict = changeVerdict(servers, next, { othersAreStopped });
+  const silent = servers.filter(({ hasReplied }) => !hasReplied);
+  const invalid = (option: string, rule: string, value: unknown, why: string): InvalidOptionError =>
+    new InvalidOptionError(option, rule, value, `nothing was changed: ${why}`);
+  const tooFewRemoved = (why: string, ...advice: readonly string[]): InvalidOptionError => {
+    const faults = silent.map(({ fault }) => `; ${fault?.message}`).join("");
+    const names = servers.filter(({ isRemoved }) => isRemoved).map(({ endpoint }) => endpoint.backend.name);
+    return invalid(
+      "remove",
+      "enough old servers that respond",
+      names.join(", "),
+      [why + faults, ...advice].join(". "),
+    );
+  };
+
+  switch (verdict.kind) {
+    case "ready":
+    case "unchanged":
+      return verdict.kind;
+    case "new-server-silent":
+      throw silent.find(({ isRemoved }) => !isRemoved)?.fault as BackendError;
+    case "same-id": {
+      const why =
+        `clients that list ${formatList(verdict.old.servers)} have the list id ${formatValue(next.id)} too, and ` +
+        "would go on locking. Give the new list another listId (--list-id), or none. If the servers are the " +
+        "same, you may list them by those names instead";
+      throw invalid("listId", "a new id", next.id, why);
+    }
+    case "old-list-unknown": {
+      const blank = servers.filter((each) => each.isRemoved && each.hasReplied && each.stamp === undefined);
+      const hints = blank.map(({ address }) => `; ${address} has no stamp, so check its prefix or table`);
+      throw tooFewRemoved(
+        `no stamp shows that the old list would lose its quorum${hints.join("")}`,
+        "Name the old servers with remove (--remove), and make sure that they respond",
+        IF_STOPPED,
+      );
+    }
+    case "old-list-survives": {
+      const { old } = verdict;
+      const stamped = servers
+        .filter(({ stamp }) => stamp?.id === old.id)
+        .map(({ endpoint }) => endpoint.backend.name);
+      const why = `the list on ${formatList(stamped)} (${old.servers.join(", ")}) would keep a quorum of servers that weren't reached`;
+      throw tooFewRemoved(why, IF_YOURS, IF_STOPPED, IF_FOREIGN);
+    }
+    default:
+      return unreachable(verdict);
+  }
+}
+
+/** A removed backend may share its server with a new one, as when only the prefix changes. */
+function rejectDuplicates(servers: readonly Server[]): void {
+  for (const [i, { endpoint, identity, isRemoved }] of servers.entries()) {
+    const field = isRemoved ? "incarnation" : "serverId";
+    const same = identity && servers.slice(0, i).find((other) => other.identity?.[field] === identity[field]);
+    if (same !== undefined) throw new SameBackendError([same.endpoint.backend.name, endpoint.backend.name]);
+  }
+}
+
+/** Each stored voter has an id of its own, which no client can use. */
+function serverListOf(list: List): ServerList {
+  const { id, servers, quorum, maxValidityMs } = list;
+  return { id: isStoredVoters(list) ? "" : id, servers, quorum, maxValidityMs };
+}
+
+/** @internal */
+export function quarantineFor({ resolved, clockBounds }: Parts, maxValidityMs: number): number {
+  const { clockSkewMs } = resolved.deployment;
+  return quarantineMs({ maxValidityMs, clockSkewMs, driftPpm: clockBounds.driftPpm, lateByMs: 0 });
+}
