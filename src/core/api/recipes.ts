@@ -41,8 +41,9 @@ export interface Recipes {
    *
    * Resolves when `work` returns while this process is the leader, or when the signal aborts and `work` has
    * stopped. Rejects with an error of `work` only if the leader throws it after the signal has aborted or a
-   * drain has begun. Also rejects with `CLOSED`, `DEPLOYMENT_MISMATCH`, `SAME_BACKEND`, `INVALID_KEY` or
-   * `INVALID_OPTION`.
+   * drain has begun. Also rejects with `CLOSED`, `SAME_BACKEND`, `INVALID_KEY` or `INVALID_OPTION`, and
+   * with `DEPLOYMENT_MISMATCH` if no server has ever accepted this locker. After a later mismatch, it warns
+   * and goes on campaigning.
    *
    * @example
    * ```ts

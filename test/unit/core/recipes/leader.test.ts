@@ -331,3 +331,40 @@ test("a candidate keeps standing after the longest possible wait", async () => {
   await stage.time.advance(10_000);
   expect(standby.terms).toHaveLength(1);
 });
+
+describe("runAsLeader after a mismatch", () => {
+  test("warns, and leads again once the change has been undone", async () => {
+    const stage = createStage();
+    const replica = await candidate(stage);
+    await stage.wait(stage.client({ maxValidityMs: 90_000 }).locker.admin.changeServers());
+    await stage.time.advance(10_000);
+    expect(replica.terms).toMatchObject([{ untilMs: expect.any(Number) }]);
+    expect(replica.events("warning")).toContainEqual(
+      expect.objectContaining({ code: "DEPLOYMENT_MISMATCH", key: "scheduler" }),
+    );
+
+    await stage.wait(stage.client().locker.admin.changeServers());
+    await stage.time.advance(70_000);
+    expect(replica.terms[1]?.lease.remainingMs).toBeGreaterThan(0);
+    replica.stop.abort();
+    await stage.wait(replica.led);
+  });
+
+  test("stops campaigning when it is asked to", async () => {
+    const stage = createStage();
+    const replica = await candidate(stage);
+    await stage.wait(stage.client({ maxValidityMs: 90_000 }).locker.admin.changeServers());
+    await stage.time.advance(10_000);
+    replica.stop.abort();
+    expect(await stage.lasting(replica.led)).toBeLessThan(10);
+    await replica.led;
+  });
+
+  test("rejects if the servers have never accepted the locker", async () => {
+    const { stage } = await startedStage();
+    const { locker } = stage.client({ maxValidityMs: 90_000 });
+    expect(await stage.error(locker.runAsLeader("scheduler", () => undefined))).toMatchObject({
+      code: "DEPLOYMENT_MISMATCH",
+    });
+  });
+});
