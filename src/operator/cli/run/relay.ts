@@ -15,30 +15,34 @@ import { ENDING_SIGNALS, LEADER_SIGNALS } from "../signals.js";
 
 const GATE = 3;
 
-const [, , name = "", ...args] = process.argv;
-hideArguments([name, ...args]);
-const lines = linesOf(new Socket({ fd: GATE, writable: false }));
-const word = await lines.next();
-// Quorum-lock died before it opened the gate.
-if (word.done === true) process.exit(0);
+void relay();
 
-// If these go to the whole group, the command gets them directly. The relay must outlive it.
-for (const signal of [...ENDING_SIGNALS, ...LEADER_SIGNALS]) process.on(signal, () => undefined);
-const command = spawn(name, args, { stdio: "inherit", env: JSON.parse(word.value) as NodeJS.ProcessEnv });
-command.on("error", (error: NodeJS.ErrnoException) => {
-  // A failure to send a signal also emits "error". Only a failed spawn matters here.
-  if (command.pid !== undefined) return;
-  console.error(`quorum-lock: cannot start the command: ${error.message}`);
-  process.exit(error.code === "ENOENT" ? EXIT.notFound.code : EXIT.cannotExecute.code);
-});
-command.on("exit", (code, signal) => {
-  if (signal === null) process.exit(code ?? 0);
-  process.removeAllListeners(signal);
-  process.kill(process.pid, signal);
-  // In case the signal doesn't terminate Node.
-  setTimeout(() => process.exit(signalExitCode(signal)), 100);
-});
-for await (const signal of lines) command.kill(signal as NodeJS.Signals);
+async function relay(): Promise<void> {
+  const [, , name = "", ...args] = process.argv;
+  hideArguments([name, ...args]);
+  const lines = linesOf(new Socket({ fd: GATE, writable: false }));
+  const word = await lines.next();
+  // Quorum-lock died before it opened the gate.
+  if (word.done === true) process.exit(0);
+
+  // If these go to the whole group, the command gets them directly. The relay must outlive it.
+  for (const signal of [...ENDING_SIGNALS, ...LEADER_SIGNALS]) process.on(signal, () => undefined);
+  const command = spawn(name, args, { stdio: "inherit", env: JSON.parse(word.value) as NodeJS.ProcessEnv });
+  command.on("error", (error: NodeJS.ErrnoException) => {
+    // A failure to send a signal also emits "error". Only a failed spawn matters here.
+    if (command.pid !== undefined) return;
+    console.error(`quorum-lock: cannot start the command: ${error.message}`);
+    process.exit(error.code === "ENOENT" ? EXIT.notFound.code : EXIT.cannotExecute.code);
+  });
+  command.on("exit", (code, signal) => {
+    if (signal === null) process.exit(code ?? 0);
+    process.removeAllListeners(signal);
+    process.kill(process.pid, signal);
+    // In case the signal doesn't terminate Node.
+    setTimeout(() => process.exit(signalExitCode(signal)), 100);
+  });
+  for await (const signal of lines) command.kill(signal as NodeJS.Signals);
+}
 
 /** Unlike `readline`, it drops an unfinished last line, which quorum-lock was writing when it died. */
 async function* linesOf(gate: Socket): AsyncGenerator<string, void> {
