@@ -18,6 +18,19 @@ export function overlap(quorum: number, n: number): number {
   return 2 * quorum - n;
 }
 
+/**
+ * The smallest value that `quorum` of the entries don't exceed, such as the latency of the quickest quorum.
+ * It counts instead of sorting: there are few backends, and V8 allocates a kilobyte for each sort.
+ */
+export function quorumValue(quorum: number, values: readonly number[]): number | undefined {
+  let smallest: number | undefined;
+  for (const value of values) {
+    if (smallest !== undefined && value >= smallest) continue;
+    if (isEnough(quorum, values, (other) => other <= value)) smallest = value;
+  }
+  return smallest;
+}
+
 /** True if at least `quorum` of the entries count. There is one entry for each backend. */
 export function isEnough<T>(quorum: number, entries: readonly T[], counts: (entry: T) => boolean): boolean {
   let count = 0;

@@ -3,7 +3,7 @@ import { setMaxListeners } from "node:events";
 import { currentContext, type AsyncContext } from "../../runtime/async-context.js";
 import { AbortedError, ClosedError } from "../../errors/errors.js";
 import { LIMITS } from "../../options/limits.js";
-import type { System } from "../../protocol/time.js";
+import type { System, Timer } from "../../protocol/time.js";
 
 /** A lightweight `AbortSignal`. A locker has one for closing, and a caller's signal is wrapped in another. */
 export interface Interruption {
@@ -171,8 +171,15 @@ export function orTimeout<T>(system: System, withinMs: number, promise: Promise<
 
 type Timers = Pick<System, "startTimer" | "cancelTimer">;
 
-/** Resolves after `delayMs`, or as soon as it is interrupted. */
-export function sleep(system: Timers, delayMs: number, interruption: Interruption): Promise<void> {
+/**
+ * Resolves after `delayMs`, or as soon as it is interrupted. A function gives the time that is left, and is
+ * asked again whenever that has passed.
+ */
+export function sleep(
+  system: Timers,
+  delayMs: number | (() => number),
+  interruption: Interruption,
+): Promise<void> {
   if (interruption.interrupted()) return Promise.resolve();
   return new Promise((resolve) => {
     const finish = (): void => {
@@ -180,14 +187,20 @@ export function sleep(system: Timers, delayMs: number, interruption: Interruptio
       system.cancelTimer(timer);
       resolve();
     };
+    const start = (ms: number): Timer => system.startTimer("work", Math.min(ms, LIMITS.maxWaitMs), onTimer);
+    const onTimer = (): void => {
+      const leftMs = typeof delayMs === "number" ? 0 : delayMs();
+      if (leftMs > 0) timer = start(leftMs);
+      else finish();
+    };
     const stop = interruption.listen(finish);
-    const timer = system.startTimer("work", delayMs, finish);
+    let timer = start(typeof delayMs === "number" ? delayMs : delayMs());
   });
 }
 
 /**
- * Like {@link orTimeout}, but also resolves to undefined on an interruption. `withinMs` may be Infinity. If
- * it is a function, it gives the time that is left, and is asked again whenever that has passed.
+ * Like {@link orTimeout}, but also resolves to undefined on an interruption. `withinMs` may be Infinity, or a
+ * function as in {@link sleep}.
  */
 export async function within<T>(
   system: Timers,
@@ -199,11 +212,6 @@ export async function within<T>(
   const settle = (): void => settled.interrupt();
   promise.then(settle, settle);
 
-  const over = anyOf(settled, interruption);
-  let leftMs = typeof withinMs === "number" ? withinMs : withinMs();
-  do {
-    await sleep(system, Math.min(leftMs, LIMITS.maxWaitMs), over);
-    leftMs = typeof withinMs === "number" || over.interrupted() ? 0 : withinMs();
-  } while (leftMs > 0);
+  await sleep(system, withinMs, anyOf(settled, interruption));
   return settled.interrupted() ? promise : undefined;
 }

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { isQuorum, majority, overlap } from "../../../../src/core/protocol/quorum.js";
+import { isQuorum, majority, overlap, quorumValue } from "../../../../src/core/protocol/quorum.js";
 
 describe("the majority", () => {
   test("is more than half: 1, 2, 2, 3, 3, 4, 4 of 1 to 7", () => {
@@ -28,4 +28,17 @@ describe("the overlap", () => {
     expect(overlap(4, 5) - 1).toBe(2);
     expect(overlap(2, 3) - 1).toBe(0);
   });
+});
+
+test("the value of a quorum is that of the last of the lowest, also with ties and infinities", () => {
+  const values = [7, Infinity, -2, 7, 0, -Infinity];
+  expect([1, 2, 3, 4, 5, 6, 7].map((quorum) => quorumValue(quorum, values))).toEqual([
+    -Infinity,
+    -2,
+    0,
+    7,
+    7,
+    Infinity,
+    undefined,
+  ]);
 });

@@ -28,6 +28,15 @@ describe("the pause before a retry", () => {
   });
 });
 
+const POLLING = {
+  attempts: 30,
+  attemptMs: 1,
+  hasTicket: false,
+  expectsWakeUp: false,
+  holderAgeMs: 0,
+  isStandby: false,
+};
+
 test.for([
   ["stays short after many attempts", {}, 50],
   ["grows as the server slows down", { attemptMs: 8 }, 160],
@@ -40,15 +49,7 @@ test.for([
     remainingMs: 10_000,
     holderFence: 7n,
   });
-  const wait = {
-    attempts: 30,
-    attemptMs: 1,
-    hasTicket: false,
-    expectsWakeUp: false,
-    holderAgeMs: 0,
-    isStandby: false,
-    ...given,
-  };
+  const wait = { ...POLLING, ...given };
   expect(backoffMs({ ...BOUNDS, maxSlowPollMs: 1_250 }, tally, wait, 1 - 2 ** -53)).toBeCloseTo(expectedMs);
 });
 
@@ -62,14 +63,7 @@ test.for([
       (counted, holderFence, i) => countVote(counted, i, { kind: "held", remainingMs: 10_000, holderFence }),
       startTally(3, 2, instant(0)),
     );
-    const wait = {
-      attempts: 30,
-      attemptMs: 1,
-      hasTicket: false,
-      expectsWakeUp: false,
-      holderAgeMs: 0,
-      isStandby: false,
-    };
+    const wait = POLLING;
     expect(backoffMs({ ...BOUNDS, maxSlowPollMs: 1_250 }, tally, wait, 1 - 2 ** -53)).toBeCloseTo(expectedMs);
   },
 );
@@ -83,14 +77,7 @@ test.for([
   const held = { kind: "held", remainingMs: 10_000, holderFence: 7n } as const;
   const refused = countVote(countVote(startTally(3, 2, instant(0)), 0, held), 1, held);
   const tally = third === undefined ? refused : countVote(refused, 2, third);
-  const wait = {
-    attempts: 30,
-    attemptMs: 1,
-    hasTicket: true,
-    expectsWakeUp: false,
-    holderAgeMs: 0,
-    isStandby: false,
-  };
+  const wait = { ...POLLING, hasTicket: true };
   expect(backoffMs({ ...BOUNDS, maxSlowPollMs: 1_250 }, tally, wait, 1 - 2 ** -53)).toBeCloseTo(expectedMs);
 });
 
