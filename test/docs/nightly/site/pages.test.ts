@@ -25,6 +25,9 @@ const SEARCHES = {
   "leader election": "/which-lock#",
   mutex: "/which-lock#",
   cron: "/cron-jobs#",
+  "fencing token": "/fencing#",
+  withLock: "/api/quorum-lock#withlock",
+  createLocker: "/api/quorum-lock#createlocker",
   stuck: "/runbook#a-job-is-stuck",
 };
 
@@ -79,7 +82,7 @@ await describeInBrowser("the site", (open) => {
     await search.fill("paused process");
     await page
       .locator("#localsearch-list a")
-      .filter({ hasText: "Fencing: reject stale writes" })
+      .filter({ hasText: "Fencing tokens: reject stale writes" })
       .first()
       .waitFor();
   });

@@ -54,6 +54,17 @@ await describeInBrowser("the simulator", (open) => {
     expect((box?.y ?? 0) + (box?.height ?? Infinity)).toBeLessThanOrEqual(LAPTOP.height);
   });
 
+  test("follows a link to a scenario again after another scene", async () => {
+    const page = await open("/simulator");
+    const servers = page.getByRole("region", { name: /^Server \d/ });
+    for (let clicks = 0; clicks < 2; clicks++) {
+      await page.getByRole("button", { name: "A worker freezes" }).click();
+      await expect.poll(() => servers.count()).toBeGreaterThan(1);
+      await page.getByRole("link", { name: "a single server" }).click();
+      await expect.poll(() => servers.count()).toBe(1);
+    }
+  });
+
   test("kills a server with a click, and starts it with the keyboard", async () => {
     const page = await open("/simulator");
     const server = page.getByRole("region", { name: "Server 1" });
