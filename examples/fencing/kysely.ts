@@ -7,11 +7,9 @@ interface Database {
   accounts: { id: number; balance: number };
 }
 
-// #region write
 export async function setBalance(db: PostgresGuard<Pool>, lease: Lease, id: number, balance: number) {
   await db.transaction(lease, async (tx) => {
     const orm = new Kysely<Database>({ dialect: new PostgresDialect({ pool: tx }) });
     await orm.updateTable("accounts").set({ balance }).where("id", "=", id).execute();
   });
 }
-// #endregion

@@ -2,7 +2,13 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
+import pg from "pg";
+import { createLocker, isLockLost, type Lease } from "../../../src/index.js";
+import { postgresGuard } from "../../../src/guard/postgres.js";
+import { memory } from "../../../src/backends/memory.js";
+import { loseLease } from "../../../src/testing/index.js";
 import { expect, onTestFinished, test } from "vitest";
+import { catchUp } from "../../../examples/recipes/resume-period.js";
 import { initServers } from "../../tools/init-servers.js";
 import { describeWithAllServers } from "../../tools/servers/needs.js";
 import { startRedises } from "../../tools/servers/redis-server.js";
@@ -10,6 +16,8 @@ import { startPostgres } from "../../tools/servers/start-sql.js";
 import { waitUntil } from "../../tools/servers/wait-until.js";
 import { install, root } from "../package/installed.js";
 import { addExamples } from "./add-examples.js";
+
+const HOUR_MS = 3_600_000;
 
 async function startLockServers(): Promise<string> {
   const servers = await startRedises(3);
@@ -100,6 +108,28 @@ await describeWithAllServers(["redis-7", "postgres"], "the cron guide", () => {
     await Promise.all(servers.map((server) => server.restart({ empty: true })));
     const next = new Date(Math.ceil(Date.now() / 2_000) * 2_000).toISOString();
     await until(`the report of ${next}`, () => periods("Finished").includes(next));
+  });
+
+  test("its recipe resumes the periods that an error and a lost lock have left unfinished", async () => {
+    const database = await startPostgres();
+    const pool = new pg.Pool({ connectionString: database.url });
+    onTestFinished(() => pool.end().then(() => database.stop()));
+    await using locker = createLocker({ backends: [memory()] });
+    const db = postgresGuard(pool);
+    await db.createTable();
+    await pool.query("CREATE TABLE report_runs (period timestamptz PRIMARY KEY, finished_at timestamptz)");
+
+    const started: number[] = [];
+    const tick = (hour: number, then: (lease: Lease) => unknown = () => undefined): Promise<unknown> =>
+      catchUp(locker, db, new Date(hour * HOUR_MS), async (lease, period) => {
+        started.push(period.getTime() / HOUR_MS);
+        await then(lease);
+      });
+    await expect(tick(1, () => Promise.reject(new Error("no paper")))).rejects.toThrow("no paper");
+    await expect(tick(1, loseLease)).rejects.toSatisfy(isLockLost);
+    await tick(2);
+    await tick(2);
+    expect(started).toEqual([1, 1, 1, 2]);
   });
 
   test("its NestJS module reports once, although its replicas start one after the other", async () => {
