@@ -10,6 +10,7 @@ export const DEFAULTS = {
   tokenRetentionMs: 3_600_000,
   fanOut: "auto",
   maxRetryDelayMs: 250,
+  retryDelayMs: 200,
   readinessTimeoutMs: 5_000,
   limit: 10_000,
 } as const;
@@ -26,6 +27,7 @@ export const LIMITS = {
   maxTokenRetentionMs: 31_536_000_000,
   minRetryDelayMs: 10,
   maxRetryDelayMs: 60_000,
+  maxRetryCount: 1_000_000,
   maxKeyBytes: MAX_KEY_BYTES as number,
   maxKeys: MAX_KEYS as number,
   // A waiter asks every backend for every permit.

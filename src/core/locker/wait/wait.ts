@@ -7,6 +7,8 @@
  *    and lasts up to a second while they keep answering. Without it, the turn at a busy key would always go
  *    to a call that has no time left to take it.
  *
+ * With the option `retry`, each try has a deadline of its own (`with-retries.ts`).
+ *
  * Rules 2 and 3 can postpone the end, so ask again when a timer fires: pass a function to `within`, or as a
  * `Deadline`'s `overtimeMs`.
  */
@@ -30,7 +32,12 @@ export class Wait {
   readonly ofCall: Wait;
   /** How many attempts the call has lost, in all of its steps. Only kept on {@link Wait.ofCall}. */
   lostAttempts = 0;
+  /** How many tries have followed the first. Only kept on {@link Wait.ofCall}. */
+  retries = 0;
+  /** The attempts of the tries before the current one. Only kept on {@link Wait.ofCall}. */
+  earlierAttempts = 0;
   readonly startedAt: Instant;
+  #tryStartedAt: Instant;
   readonly #context: WaitContext;
   #outlastsCall = false;
 
@@ -40,6 +47,12 @@ export class Wait {
     this.ofCall = ofCall ?? this;
     // With the cheap clock, a suspend before the call would count as waiting.
     this.startedAt = context.system.nowIncludingSuspend();
+    this.#tryStartedAt = this.startedAt;
+  }
+
+  startNextTry(): void {
+    this.retries++;
+    this.#tryStartedAt = this.#context.system.nowIncludingSuspend();
   }
 
   /** The time since the call began, including any first contact. */
@@ -97,7 +110,7 @@ export class Wait {
   }
 
   #spentMs(at: Instant): number {
-    return Math.min(this.waitedMs(at), this.#context.servers.firstContact.endedAgoMs(at));
+    return Math.min(elapsedMs(this.#tryStartedAt, at), this.#context.servers.firstContact.endedAgoMs(at));
   }
 }
 

@@ -63,7 +63,7 @@ describe("createLocker rejects, naming the option, the rule and the value,", () 
     },
   );
 
-  test.each(["ttlms", "retries", "attempts"])("the unknown option %s", (option) => {
+  test.each(["ttlms", "attempts"])("the unknown option %s", (option) => {
     const error = thrownBy(() => createLocker({ backends: three(), [option]: 5_000 }));
     expect(error).toMatchObject({ code: "INVALID_OPTION", option });
     expect(error.rule).toContain("ttlMs");
