@@ -22,7 +22,8 @@ export function rejectUnknownOptions(options: object, known: ReadonlySet<string>
     if (value === null) throw new InvalidOptionError(option, "omitted rather than null", null);
     if (!known.has(option)) {
       // The value is not shown, because it may be a password that was meant for the client.
-      const rule = `one of ${which}: ${[...known].join(", ")}`;
+      const meansRetry = known.has("retry") && /^(max)?retr(y|ies)/i.test(option);
+      const rule = meansRetry ? "retry: { count, delayMs }" : `one of ${which}: ${[...known].join(", ")}`;
       throw new InvalidOptionError(
         option,
         rule,

@@ -36,7 +36,7 @@ import { acquireAsWriter } from "./writer.js";
  */
 export type ReadWriteOptions = Pick<
   CallbackOptions,
-  "ttlMs" | "waitMs" | "callbackTimeoutMs" | "signal" | "label"
+  "ttlMs" | "waitMs" | "retry" | "callbackTimeoutMs" | "signal" | "label"
 >;
 
 /** Options for `withWrite`. */
@@ -131,7 +131,14 @@ export interface ReadWriteLock {
  * readers.
  */
 export const SLOTS = 16;
-const NAMES = { ttlMs: true, waitMs: true, callbackTimeoutMs: true, signal: true, label: true } as const;
+const NAMES = {
+  ttlMs: true,
+  waitMs: true,
+  retry: true,
+  callbackTimeoutMs: true,
+  signal: true,
+  label: true,
+} as const;
 const KNOWN = optionNames<ReadWriteOptions>(NAMES);
 const KNOWN_TO_WRITE = optionNames<WriteOptions>({ ...NAMES, reentrant: true });
 
