@@ -1,9 +1,11 @@
 /**
  * Rejects environment variables that look like our settings, but aren't. If QUORUM_LOCK_PREFIX=staging were
  * ignored, staging would take production's locks, and with QUORUM_LOCK_TLS a password would travel in plain
- * text. A variable that resembles no setting, such as QUORUM_LOCK_VERSION, is the application's own.
+ * text. A variable that resembles no setting of ours or of a driver, such as QUORUM_LOCK_VERSION, is the
+ * application's own.
  */
-import { InvalidConfigError, placeText } from "../core/errors/errors.js";
+import { DOCS, InvalidConfigError, placeText } from "../core/errors/errors.js";
+import { isDriverParameter } from "./backend.js";
 import { NOT_SHOWN, type RawConfig } from "./entry.js";
 import { misspelled, nearest } from "./nearest.js";
 import {
@@ -20,6 +22,8 @@ export const OURS: RegExp = /^QUORUM_?LOCK_+/i;
 
 /** What Kubernetes sets for a Service whose name begins with quorum-lock. */
 const OF_SERVICE = /_(SERVICE_(HOST|PORT(_\w+)?)|PORT(_\d+_(TCP|UDP|SCTP)(_(ADDR|PORT|PROTO))?)?)$/;
+const OF_LIST =
+  /(^|_)(URL|URI|DSN|CONN(ECTION)?_?STR(ING)?|SERVER|HOST|NODE|ENDPOINT|ADDR|ADDRESS|ADDRESSE)S?(_\d+)?$/;
 const OF_BACKEND = /^BACKENDS?_?(\d+)(?:_|$)/;
 
 /** A variable with a similar name, or the advice if the setting has no such variable. */
@@ -46,9 +50,11 @@ export function rejectLookalikes(sources: readonly RawConfig[]): void {
 
 function meaningOf(words: string): Meaning | undefined {
   const [start, number] = OF_BACKEND.exec(words) ?? [];
-  const isList = /(^|_)(URL|URI|DSN|SERVER|HOST|NODE|ENDPOINT|ADDR|ADDRESS|ADDRESSE)S?(_\d+)?$/.test(words);
-  if (isList || start === words) return { variable: variableOf("backends") };
-  if (start === undefined) return lookUp(words, generalVocabulary());
+  if (OF_LIST.test(words) || start === words) return { variable: variableOf("backends") };
+  if (start === undefined) {
+    const advice = `use one of the settings or backend properties in ${DOCS}/reference/configuration.md`;
+    return lookUp(words, generalVocabulary()) ?? (isDriverParameter(words) ? { advice } : undefined);
+  }
 
   const properties = FIELD_NAMES.map(
     (field) => [upper(field), { variable: fieldVariableOf(Number(number), field) }] as const,

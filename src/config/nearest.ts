@@ -5,12 +5,22 @@ import { FIELD_NAMES, type FieldName } from "./schema.js";
 export function unknownName(place: ConfigPlace, name: string, known: readonly string[]): InvalidConfigError {
   const near = nearest(name, known);
   if (near !== undefined) return misspelled(place, name, near);
-  return new InvalidConfigError(place, `one of ${known.join(", ")}`, formatValue(name));
+  const rule = `one of ${known.join(", ")}`;
+  return new InvalidConfigError(
+    place,
+    rule,
+    formatValue(name),
+    `${unknownText(place, name)}; expected ${rule}`,
+  );
 }
 
 export function misspelled(place: ConfigPlace, name: string, meant: string): InvalidConfigError {
-  const message = `${placeText(place)}: unknown name ${formatValue(name)} (did you mean ${meant}?)`;
+  const message = `${unknownText(place, name)} (did you mean ${meant}?)`;
   return new InvalidConfigError(place, `spelled ${meant}`, formatValue(name), message);
+}
+
+function unknownText(place: ConfigPlace, name: string): string {
+  return `${placeText(place)}: unknown ${place.kind === "file" ? "key" : "name"} ${formatValue(name)}`;
 }
 
 /** The property of a backend with this name. Throws an `InvalidConfigError` for an unknown one. */

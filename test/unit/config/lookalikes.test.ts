@@ -24,6 +24,8 @@ test.each([
   ["MIN_HOLD_MS", "pass --min-hold to quorum-lock run"],
   ["PERMITS", "pass --permits to quorum-lock run"],
   ["REDIS_URL", "did you mean QUORUM_LOCK_BACKENDS?"],
+  ["CONNECTION_STRING", "did you mean QUORUM_LOCK_BACKENDS?"],
+  ...["SCHEMA", "CERT", "KEEP_ALIVE", "POOL_SIZE", "RETRIES"].map((words) => [words, "configuration.md"]),
   ["BACKEND_1", "did you mean QUORUM_LOCK_BACKENDS?"],
   ["BACKEND_01_PASSWORD", "did you mean QUORUM_LOCK_BACKEND_1_PASSWORD?"],
   ["BACKENDS_2_PREFIX", "did you mean QUORUM_LOCK_BACKEND_2_PREFIX?"],
