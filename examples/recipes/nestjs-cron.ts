@@ -12,8 +12,8 @@ export class Reports {
     await this.locker.tryWithLock("report:hourly", { minHoldMs: 300_000 }, () => console.log("reporting"));
   }
 
-  // Call app.enableShutdownHooks(), so that a running report can finish after SIGTERM.
-  async onModuleDestroy() {
+  // Nest calls this after the last HTTP request has ended. For SIGTERM, call app.enableShutdownHooks().
+  async onApplicationShutdown() {
     await this.locker.close({ drainMs: 20_000 });
   }
 }

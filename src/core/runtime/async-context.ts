@@ -13,9 +13,16 @@ export interface AsyncContext {
   runInAsyncScope<T>(run: () => T): T;
 }
 
+/** Jest's `--detectOpenHandles` reports every live resource, unless it says that it keeps nothing running. */
+class Context extends AsyncResource {
+  hasRef(): boolean {
+    return false;
+  }
+}
+
 /** The context of the code that calls this. */
 export function currentContext(): AsyncContext {
-  return new AsyncResource("quorum-lock");
+  return new Context("quorum-lock");
 }
 
 /**

@@ -154,4 +154,27 @@ await describeWithAllServers(["redis-7", "postgres"], "the cron guide", () => {
     for (let i = 0; i < 3; i++) outputs.push(await project.run(process.execPath, ["app.mjs"], env));
     expect(outputs).toEqual(["reporting\n", "", ""]);
   });
+
+  test("its NestJS module keeps the locker open while Nest waits for the last requests", async () => {
+    const project = await install(["@nestjs"]);
+    onTestFinished(() => project.remove());
+    await addExamples(project, ["recipes/nestjs-cron"]);
+
+    // Nest stops its HTTP server by calling the adapter's close(), which waits for the requests in flight.
+    const main = `
+      import { NestFactory } from "@nestjs/core";
+      import { ReportsModule } from "./nestjs-cron.js";
+      const lock = () => locker.withLock("account:7", () => "paid").catch(({ code }) => code).then(console.log);
+      const adapter = new Proxy({ close: lock, patch() {} }, {
+        get: (own, name) => own[name] ?? (name === "then" ? undefined : () => undefined),
+      });
+      const app = await NestFactory.create(ReportsModule, adapter, { logger: ["error"] });
+      const locker = (await app.init()).get("LOCKER");
+      await app.close();
+      await lock();`;
+    await project.write("app.mjs", main);
+
+    const output = await project.run(process.execPath, ["app.mjs"], { QUORUM_LOCK_BACKENDS: "memory:" });
+    expect(output).toBe("paid\nCLOSED\n");
+  });
 });

@@ -107,11 +107,18 @@ test("the names of the headers may have any case, and their values may be arrays
 
 test("a mistake in the handler isn't blamed on the client", () => {
   const request = new Request("http://bank.example", { headers: fencingHeaders({ key: "k", token: 1 }) });
-  for (const wrong of [request, undefined])
+  const ofExpress = { headers: {}, get: () => undefined };
+  for (const wrong of [request, ofExpress, Promise.resolve(request.headers), undefined])
     expect(() => leaseFromHeaders(wrong as never)).toThrow(
       expect.objectContaining({ code: "INVALID_OPTION" }),
     );
   expect(toProblem(new Error("the database is down"))).toBeUndefined();
+});
+
+test("the headers of Next.js are read, although they have a `headers` member as a request does", () => {
+  const sent = fencingHeaders({ key: "k", token: 1 });
+  const headers = Object.assign(new Headers(sent), { headers: sent });
+  expect(leaseFromHeaders(headers)).toEqual({ key: "k", token: 1 });
 });
 
 test("fencingHeaders refuses a token that it would round", () => {
