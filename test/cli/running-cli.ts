@@ -145,6 +145,13 @@ export const test = plainTest.extend<Tools>({
   },
 });
 
+/** A message in the log, as the CLI would print it without a log. Events stay as they are. */
+function asPlainLine(line: string): string {
+  if (!line.startsWith("{") || !line.endsWith("}")) return line;
+  const { lockEvent, msg } = JSON.parse(line) as LogLine;
+  return lockEvent === undefined || lockEvent === "warning" ? `quorum-lock: ${String(msg)}` : line;
+}
+
 function start(args: readonly string[], options: CliOptions): { child: ChildProcess; cli: RunningCli } {
   const [program, ...before] = [...(options.through ?? []), process.execPath];
   const child = spawn(program, [...before, options.main ?? MAIN, ...args], {
@@ -181,6 +188,7 @@ function start(args: readonly string[], options: CliOptions): { child: ChildProc
       cli
         .stderr()
         .split("\n")
+        .map(asPlainLine)
         .filter((line) => line.startsWith("quorum-lock: ")),
     log: () =>
       printed.stderr

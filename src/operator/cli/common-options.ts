@@ -14,6 +14,7 @@ import { checkKey } from "../../core/options/keys.js";
 import { LIMITS } from "../../core/options/limits.js";
 import type { Arguments } from "./arguments.js";
 import { CommandLineError, EXIT } from "./exit-codes.js";
+import { startLog } from "./output/log.js";
 
 /** Rejects with an `InvalidConfigError`. `minTtlMs` is the shortest TTL that the command can use. */
 export async function readCommonOptions(
@@ -21,8 +22,13 @@ export async function readCommonOptions(
   minTtlMs: number = LIMITS.minTtlMs,
 ): Promise<Config> {
   const { env } = process;
-  const sources = [argumentsOf(args), readEnvironment(env), await readFile(entryOf(args, "--config"), env)];
-  const config = readConfig(sources, minTtlMs);
+  const given = [argumentsOf(args), readEnvironment(env)];
+  // The log starts as soon as its level is known, because an error in the configuration belongs there too.
+  await startLog(given);
+  const file = await readFile(entryOf(args, "--config"), env);
+  await startLog([file]);
+
+  const config = readConfig([...given, file], minTtlMs);
   config.backends.forEach(rejectRelativeFile);
   return config;
 }

@@ -9,9 +9,10 @@ import { hideArguments } from "./hide-arguments.js";
 import { printError } from "./output/terminal.js";
 
 function fail(error: unknown): never {
-  const { exitCode, line } = explain(error);
+  const { exitCode, line, code } = explain(error);
   // The error comes last, because some tools only show the last line.
-  for (const each of [...detailsOf(error), line]) printError(each);
+  for (const each of detailsOf(error)) printError(each, "error");
+  printError(line, "error", { code, exitCode });
   // If a command is running, the watchdog notices this exit and terminates it.
   process.exit(exitCode);
 }

@@ -7,8 +7,7 @@ import { resolveOptions, type ResolvedOptions } from "../../core/options/locker.
 import { requireBackends } from "./common-options.js";
 import { EXIT } from "./exit-codes.js";
 import { explain } from "./explain.js";
-import { stderrLogger, type LogLevel } from "./output/log.js";
-import { printError } from "./output/terminal.js";
+import { output, printError, printWarning } from "./output/terminal.js";
 import { explainedByOutage, mentionsOutage, warnOfOutage } from "./quorum-warning.js";
 import type { Warning } from "../../core/locker/report/warning.js";
 
@@ -27,8 +26,6 @@ export async function withLocker<T>(
   config: Config,
   use: (locker: Locker, options: ResolvedOptions) => Promise<T>,
 ): Promise<T> {
-  const logLevel = config.settings.get("logLevel")?.value as LogLevel | undefined;
-  const logger = logLevel && (await stderrLogger(logLevel));
   requireBackends(config);
   for (const warning of config.warnings) printError(warning);
   if (config.backends.some(({ kind }) => kind === "memory")) {
@@ -41,10 +38,10 @@ export async function withLocker<T>(
     config.backends.map((each) => ({ ...each, isForCommand: true })),
   );
   try {
-    const options = { ...config.options, backends, logger };
+    const options = { ...config.options, backends, logger: output.log };
     const resolved = withPlaces(config.settings, () => resolveOptions(options));
     const locker = createLocker(options);
-    locker.on("warning", (warning) => isAlwaysPrinted(warning) && printError(warning.message));
+    locker.on("warning", (warning) => isAlwaysPrinted(warning) && printWarning(warning));
     try {
       return await use(locker, resolved);
     } catch (error) {

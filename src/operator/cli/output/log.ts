@@ -1,14 +1,19 @@
 /** The log of `--log-level`: pino's JSON lines, on stderr. */
-import type { Logger } from "../../../core/options/locker.js";
-import { writeStderr } from "./terminal.js";
+import { readValue, type RawConfig } from "../../../config/entry.js";
+import { SETTINGS } from "../../../config/schema.js";
+import { output, writeStderr } from "./terminal.js";
 
-export type LogLevel = "debug" | "info" | "warn" | "error";
+/**
+ * Starts the log, if one of the sources has a level and none is running yet. Most commands run without a log,
+ * and shouldn't pay for loading pino. Rejects with an `InvalidConfigError`.
+ */
+export async function startLog(sources: readonly RawConfig[]): Promise<void> {
+  const entry = sources.map(({ settings }) => settings.get("logLevel")).find(Boolean);
+  if (entry === undefined || output.log !== undefined) return;
 
-/** Most commands run without a log, and shouldn't pay for loading pino. */
-export async function stderrLogger(level: LogLevel): Promise<Logger> {
+  const level = String(readValue(entry, SETTINGS.logLevel.type));
   const { pino } = await import("pino");
   // This destination is synchronous, so the last lines are out before the process exits, and they stay in
   // order with the command's own messages.
-  const logger: Logger = pino({ level }, { write: writeStderr });
-  return logger;
+  output.log = pino({ level }, { write: writeStderr });
 }

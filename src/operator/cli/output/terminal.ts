@@ -9,6 +9,7 @@ import { Help } from "commander";
 import { escapeUnseen } from "../../../core/errors/escape.js";
 import { sentenceWithoutPasswords } from "../../../core/errors/secrets.js";
 import { formatMs } from "../../../core/errors/format.js";
+import type { Logger } from "../../../core/options/locker.js";
 import { EXIT } from "../exit-codes.js";
 import { printable } from "../../diagnosis/text.js";
 
@@ -39,7 +40,7 @@ export function print(text: string): void {
   if (error === undefined) return;
   // 128 + SIGPIPE
   if (error === "EPIPE") process.exit(141);
-  printError(`cannot write the output (${error})`);
+  printError(`cannot write the output (${error})`, "error");
   process.exit(EXIT.internal.code);
 }
 
@@ -48,16 +49,32 @@ export function printJson(report: object): void {
   print(JSON.stringify(report, undefined, 2));
 }
 
-export function printError(line: string): void {
-  const text = `quorum-lock: ${printable(sentenceWithoutPasswords(line))}`;
+/** The log of `--log-level`. While there is one, all messages go there, so that stderr has only JSON lines. */
+export const output: { log: Logger | undefined } = { log: undefined };
+
+/** `level` and `fields` only show in a log. */
+export function printError(
+  line: string,
+  level: "info" | "warn" | "error" = "warn",
+  fields: object = {},
+): void {
+  const message = printable(sentenceWithoutPasswords(line));
+  if (output.log !== undefined) return output.log[level](fields, message);
+
+  const text = `quorum-lock: ${message}`;
   // Logs and scripts get a single line. On a terminal it is wrapped, which would otherwise happen mid-word.
   // Commander is loaded anyway, unlike the libraries of `layout.ts`.
   write(STDERR, `${isatty(STDERR) ? new Help().boxWrap(text, proseColumns()) : text}\n`);
 }
 
 /** For routine messages. Under cron, any output would be mailed to the administrator. */
-export function printErrorIfTerminal(line: string): void {
-  if (isatty(STDERR)) printError(line);
+export function printErrorIfTerminal(line: string, fields: object = {}): void {
+  if (output.log !== undefined || isatty(STDERR)) printError(line, "info", fields);
+}
+
+/** For a warning of the locker, which has already written it to the log if there is one. */
+export function printWarning({ message }: { readonly message: string }): void {
+  if (output.log === undefined) printError(message);
 }
 
 /** Respects https://no-color.org. */
