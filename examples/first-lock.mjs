@@ -1,10 +1,9 @@
-/** The README's first two examples. They need Redis, etcd and memcached on their usual ports. */
+/** The README's first two examples. They lock on the servers in QUORUM_LOCK_BACKENDS. */
 // #region withLock
 import { openLocker } from "quorum-lock/config";
 
-const locker = await openLocker({
-  backends: ["redis://127.0.0.1:6379", "etcd://127.0.0.1:2379", "memcached://127.0.0.1:11211"],
-});
+// QUORUM_LOCK_BACKENDS=redis://127.0.0.1:6379,etcd://127.0.0.1:2379,memcached://127.0.0.1:11211
+const locker = await openLocker();
 
 await locker.withLock("report:daily", async (lease) => {
   console.log(`Holding ${lease.key}, with fencing token ${lease.token}`);

@@ -6,7 +6,7 @@ import { resolveServer } from "../../../scripts/servers.mjs";
 import { freePort } from "../../tools/servers/free-port.js";
 import { describeWithAllServers } from "../../tools/servers/needs.js";
 import { startServer } from "../../tools/servers/start-server.js";
-import { blocksOf, QUORUM, withPorts } from "../package/first-pages.js";
+import { blocksOf, QUORUM } from "../package/first-pages.js";
 import { root } from "../package/installed.js";
 import { newcomer } from "../package/newcomer.js";
 
@@ -55,7 +55,6 @@ async function setUp() {
   const postgres = await startServer("postgres");
   onTestFinished(() => postgres.stop());
   await installServersIn(dirname(project));
-  writeFileSync(join(clone, "examples/first-lock.mjs"), withPorts("examples/first-lock.mjs", ports));
 
   const profile = `
     PATH=${dirname(project)}:$PATH

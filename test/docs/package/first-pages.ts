@@ -6,7 +6,7 @@ export const QUORUM = ["redis-7", "etcd-3.5", "memcached-1.6.38"] as const;
 const STOCK_PORTS = ["6379", "2379", "11211"];
 
 /** A file of the repository, with `ports` in place of the usual ones of {@link QUORUM}. */
-export function withPorts(file: string, ports: readonly number[]): string {
+function withPorts(file: string, ports: readonly number[]): string {
   return readFileSync(root + file, "utf8").replaceAll(/\b\d+\b/g, (number) =>
     String(ports[STOCK_PORTS.indexOf(number)] ?? number),
   );
