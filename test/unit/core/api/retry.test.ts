@@ -84,7 +84,7 @@ describe.each(Object.entries({ ...WAITING, ...TRYING }))("%s", (name, call) => {
     const { stage, locker, lasting, work } = await blocked(100_000);
     const abort = new AbortController();
     const outcome = call(locker, { retry, signal: abort.signal }, work);
-    void stage.time.sleep(5_000).then(() => (code === "CLOSED" ? locker.close() : abort.abort()));
+    void stage.time.sleep(5_000).then(() => (code === "CLOSED" ? void locker.close() : abort.abort()));
 
     expect(await lasting(outcome)).toBe(0);
     await expect(outcome).rejects.toMatchObject({ code });
