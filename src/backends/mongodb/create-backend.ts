@@ -4,8 +4,7 @@ import { addressOf } from "../../core/store/address.js";
 import type { Backend } from "../../core/store/backend.js";
 import { DURABLE_BY_WALL_CLOCK } from "../shared/capabilities.js";
 import { readOptions } from "../shared/read-options.js";
-import { wrongClientError } from "../shared/wrong-client-error.js";
-import { FAILOVER_MS, isClient, nameOf, serverOf, type MongodbLike } from "./client.js";
+import { checkClient, FAILOVER_MS, nameOf, serverOf, type MongodbLike } from "./client.js";
 import { checkWritableOptions } from "./connection.js";
 import type { MongodbBackendOptions } from "./options.js";
 import { MongodbStore } from "./store.js";
@@ -18,12 +17,7 @@ export function createMongodbBackend(
   options: MongodbBackendOptions,
   urlDatabase: string | undefined,
 ): Backend {
-  if (!isClient(client))
-    throw wrongClientError(
-      "mongodb",
-      "a MongoClient from the mongodb package, version 4 or later (as in Mongoose 6 or later)",
-      client,
-    );
+  checkClient(client);
   checkWritableOptions(client);
 
   const { name, database, collection } = readOptions("mongodb", options, {

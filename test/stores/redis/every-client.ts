@@ -1,5 +1,5 @@
 /**
- * Clients of every major version that the peer range allows, and of the oldest ioredis, as users make them.
+ * Clients of versions 5 and 6 of both drivers, and of an early ioredis 5, as users make them.
  */
 import { Cluster as Cluster6, Redis as Ioredis6 } from "ioredis";
 import { Cluster as Cluster5, Redis as Ioredis5 } from "ioredis-5";

@@ -5,6 +5,7 @@ import { createClient as createClient4 } from "redis-4";
 import { createClient } from "redis";
 import { expect, test } from "vitest";
 import { redis, type RedisLike } from "../../../src/backends/redis.js";
+import { redisGuard } from "../../../src/guard/redis.js";
 import { InvalidOptionError } from "../../../src/core/errors/errors.js";
 
 interface OldPackage {
@@ -19,7 +20,7 @@ function withMethods(...names: readonly string[]): object {
   return Object.fromEntries(names.map((name) => [name, () => undefined]));
 }
 
-const CASES: Readonly<Record<string, () => unknown>> = {
+const TOO_OLD: Readonly<Record<string, () => unknown>> = {
   "redis 3": () => {
     const client = createClient3({ port: 1, retry_strategy: () => undefined });
     client.on("error", () => undefined);
@@ -27,6 +28,18 @@ const CASES: Readonly<Record<string, () => unknown>> = {
   },
   "redis 4": () => createClient4({ password: "secret" }),
   "redis 4 with legacyMode": () => createClient4({ legacyMode: true }),
+};
+
+test.for(Object.entries(TOO_OLD))("%s is refused with the version that works", ([, make]) => {
+  const refusal = { code: "MISSING_PACKAGE", message: expect.stringContaining("needs redis 5 or later") };
+  expect(() => redis(make() as RedisLike)).toThrow(expect.objectContaining(refusal));
+});
+
+test("the guard refuses redis 3 before it sends a write", () => {
+  expect(() => redisGuard(TOO_OLD["redis 3"]?.() as never)).toThrow("redis 4 or later");
+});
+
+const CASES: Readonly<Record<string, () => unknown>> = {
   "the legacy() of redis 5 and 6": () => createClient().legacy(),
   "ioredis-mock": () => withMethods("evalsha", "duplicate", "on"),
   "@upstash/redis": () => withMethods("evalsha", "eval"),

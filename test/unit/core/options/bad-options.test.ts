@@ -76,7 +76,7 @@ describe("createLocker rejects, naming the option, the rule and the value,", () 
 
   test("the same backend twice, the same client twice, and the same name twice", () => {
     const one = memory();
-    const client = { evalsha() {}, duplicate() {}, options: {}, on() {}, status: "ready" };
+    const client = { evalsha() {}, duplicate() {}, options: { username: null }, on() {}, status: "ready" };
     for (const backends of [
       [one, memory(), one],
       [redis(client as never, { name: "a" }), redis(client as never, { name: "b" })],
