@@ -1,5 +1,5 @@
 // The adapters use private members of their drivers, so any release of a driver can break them. This run also
-// shows whether a peer range can be widened to a new major version.
+// shows whether a new major version works.
 // @ts-check
 import { execFileSync } from "node:child_process";
 import { cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync } from "node:fs";

@@ -27,6 +27,20 @@ export const TESTED_SERVERS = {
   mongodb: { title: "MongoDB", versions: ["MongoDB 7.0", "MongoDB 8.3"], clients: ["mongodb"] },
 };
 
+/** The oldest release of each driver that is known to work. */
+export const OLDEST_CLIENTS = {
+  "better-sqlite3": "7",
+  etcd3: "1.1.2",
+  ioredis: "4.28",
+  libsql: "0.4",
+  memjs: "1.3.2",
+  mongodb: "6.4",
+  mysql2: "3.0.1",
+  "node-zookeeper-client": "1.1",
+  pg: "8.9",
+  redis: "5",
+};
+
 export const IMITATED_SERVICES = [
   "Aurora PostgreSQL",
   "Neon",

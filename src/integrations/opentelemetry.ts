@@ -6,6 +6,7 @@ import type { Locker } from "../core/api/locker.js";
 import { measureWith } from "./telemetry/measure-with.js";
 import { checkArguments } from "./telemetry/count-locks.js";
 import { traceWith } from "./telemetry/trace-with.js";
+import { MissingPackageError } from "../core/errors/errors.js";
 import { optionNames } from "../core/errors/validate.js";
 
 /** Options for {@link instrumentLocker}. */
@@ -38,12 +39,15 @@ const SCOPE = "quorum-lock";
  * instrumentLocker(locker, { groupKey: (key) => key.split(/[:#]/)[0] ?? "" });
  * ```
  *
- * @throws InvalidOptionError
+ * @throws InvalidOptionError, MissingPackageError
  */
 export function instrumentLocker(
   lockers: Locker | readonly Locker[],
   options: InstrumentationOptions = {},
 ): () => void {
+  if (!("createNoopMeter" in api))
+    throw new MissingPackageError(["@opentelemetry/api"], "instrumentLocker needs", { oldest: "1.3" });
+
   const all = checkArguments(
     lockers,
     options,

@@ -1,6 +1,6 @@
 /**
- * Checks the private or undocumented members of a driver before we depend on them. The peer ranges in
- * package.json stop at the next major version, but a minor release may change such a member too.
+ * Checks the private or undocumented members of a driver before we depend on them. Any release may change
+ * such a member, and the peer ranges in package.json allow all of them.
  */
 import { MissingPackageError } from "./errors.js";
 
