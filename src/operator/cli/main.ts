@@ -2,6 +2,7 @@
 /** The entry point of the `quorum-lock` CLI. */
 import { createRequire } from "node:module";
 import { requirePackagesWith } from "../../config/packages.js";
+import { QuorumLockError } from "../../core/errors/errors.js";
 import { processRefs } from "../../core/runtime/process-refs.js";
 import { dispatch } from "./dispatch.js";
 import { detailsOf, explain } from "./explain.js";
@@ -9,10 +10,10 @@ import { hideArguments } from "./hide-arguments.js";
 import { printError } from "./output/terminal.js";
 
 function fail(error: unknown): never {
-  const { exitCode, line, code } = explain(error);
+  const { exitCode, line } = explain(error);
   // The error comes last, because some tools only show the last line.
   for (const each of detailsOf(error)) printError(each, "error");
-  printError(line, "error", { code, exitCode });
+  printError(line, "error", { code: error instanceof QuorumLockError ? error.code : undefined, exitCode });
   // If a command is running, the watchdog notices this exit and terminates it.
   process.exit(exitCode);
 }
