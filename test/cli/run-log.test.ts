@@ -8,7 +8,7 @@ import { runArgs, test, type RunningCli } from "./running-cli.js";
 /** Throws if any line isn't JSON. */
 async function endOf(run: RunningCli): Promise<readonly unknown[]> {
   const code = await run.exited;
-  const lines = run.stderr().trimEnd().split("\n");
+  const lines = run.rawStderr().trimEnd().split("\n");
   return [code, ...lines.map((line): unknown => JSON.parse(line))];
 }
 

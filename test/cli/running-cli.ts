@@ -32,6 +32,8 @@ export interface RunningCli {
    * servers.
    */
   stderr(): string;
+  /** As it was written. In `stderr`, the messages in a log are plain lines. */
+  rawStderr(): string;
   /** The JSON lines of `--log-level`. */
   log(): LogLine[];
   /** The lines that begin with `quorum-lock:`. */
@@ -147,7 +149,6 @@ export const test = plainTest.extend<Tools>({
 
 /** A message in the log, as the CLI would print it without a log. Events stay as they are. */
 function asPlainLine(line: string): string {
-  if (!line.startsWith("{") || !line.endsWith("}")) return line;
   const { lockEvent, msg } = JSON.parse(line) as LogLine;
   return lockEvent === undefined || lockEvent === "warning" ? `quorum-lock: ${String(msg)}` : line;
 }
@@ -183,12 +184,12 @@ function start(args: readonly string[], options: CliOptions): { child: ChildProc
     pid,
     exited,
     stdout: () => printed.stdout,
-    stderr: () => printed.stderr.replace(WAITING_LINES, ""),
+    stderr: () => printed.stderr.replace(/^\{.*\}$/gm, asPlainLine).replace(WAITING_LINES, ""),
+    rawStderr: () => printed.stderr,
     lines: () =>
       cli
         .stderr()
         .split("\n")
-        .map(asPlainLine)
         .filter((line) => line.startsWith("quorum-lock: ")),
     log: () =>
       printed.stderr
