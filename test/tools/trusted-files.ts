@@ -137,6 +137,7 @@ export const UNTRUSTED: readonly { readonly name: string; readonly files: Files;
         "core/locker/vote": "straggler-wait",
         "core/locker/query": "await-connections stored-settings read-locks",
         "core/locker/servers": "first-contact",
+        "core/options": "retry",
         "core/protocol": "key-queue",
         "core/tuning": "*",
       },

@@ -29,7 +29,7 @@ export interface RetryOptions {
 }
 
 /** {@link RetryOptions} after validation, with defaults applied. */
-export interface Retry {
+interface Retry {
   readonly count: number;
   readonly delayMs: number;
 }

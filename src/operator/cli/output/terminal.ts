@@ -49,7 +49,7 @@ export function printJson(report: object): void {
   print(JSON.stringify(report, undefined, 2));
 }
 
-/** The log of `--log-level`. While there is one, all messages go there, so that stderr has only JSON lines. */
+/** The log of `--log-level`. It takes all messages too, so that stderr has only JSON lines. */
 export const output: { log: Logger | undefined } = { log: undefined };
 
 /** `level` and `fields` only show in a log. */
