@@ -98,11 +98,11 @@ describe("withLock", () => {
   });
 });
 
-test("a locker with over a thousand leases neither searches them nor extends them all at once", async () => {
+test("a locker with over a thousand leases still finds them, and doesn't extend them all at once", async () => {
   const { stage, locker, links } = await startedStage({ ttlMs: 60_000 });
   await stage.wait(Promise.all(Array.from({ length: 1_001 }, (_, i) => locker.acquire(`key-${i}`))));
 
-  expect((await stage.error(locker.acquire("key-0", { waitMs: 0 }))).message).not.toMatch(/token/);
+  expect((await stage.error(locker.acquire("key-0", { waitMs: 0 }))).message).toMatch(/token/);
   const semaphore = locker.semaphore("pool", { permits: 2 });
   const permits = [await stage.wait(semaphore.acquire()), await stage.wait(semaphore.acquire())];
   expect(permits.map(({ permit }) => permit).sort()).toEqual([1, 2]);
