@@ -7,7 +7,6 @@ const pool = new Pool({ connectionString: process.env.DATABASE_URL });
 pool.on("error", console.error);
 pool.on("connect", (client) => client.on("error", console.error));
 
-// #region once
 export async function once<T>(id: string, callback: (tx: PoolClient) => Promise<T>): Promise<T> {
   const tx = await pool.connect();
   try {
@@ -28,7 +27,6 @@ export async function once<T>(id: string, callback: (tx: PoolClient) => Promise<
     throw error;
   }
 }
-// #endregion
 
 export function pay(event: { id: string; cents: number }): Promise<{ receipt: string }> {
   return once(event.id, async (tx) => {

@@ -5,7 +5,6 @@
  * Those versions stored the voters of a deployment by id, and on each server its own id. We present that as a
  * stamp that no client has: its id is the server's, and its servers are the voters' ids.
  */
-import type { Metadata } from "./metadata.js";
 import { majority } from "./quorum.js";
 import { NO_LIST, type List, type Stamp } from "./stamp.js";
 
@@ -18,6 +17,14 @@ const NO_VOTERS = /^[-?]$/;
 /** A `listId` can't contain a colon. */
 const ID_PREFIX = "voter:";
 
+/** The part of a `Metadata` that such a record has. */
+interface EarlierRecord {
+  readonly incarnation: string;
+  readonly quarantinedUntil: number;
+  readonly quarantineMs: number;
+  readonly stamp: Stamp;
+}
+
 interface Voters {
   readonly self: string;
   readonly ids: readonly string[];
@@ -25,7 +32,7 @@ interface Voters {
 }
 
 /** Returns undefined if the text isn't a record in that format. */
-export function parseStoredVoters(text: string): Metadata | undefined {
+export function parseStoredVoters(text: string): EarlierRecord | undefined {
   const [, incarnation, maxValidityMs, quarantinedUntil, ...fields] = TEXT.exec(text) ?? [];
   if (incarnation === undefined || !fields.every((each) => VOTERS.test(each) || NO_VOTERS.test(each)))
     return undefined;

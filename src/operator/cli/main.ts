@@ -1,7 +1,5 @@
 #!/usr/bin/env node
 /** The entry point of the `quorum-lock` CLI. */
-import { createRequire } from "node:module";
-import { requirePackagesWith } from "../../config/packages.js";
 import { QuorumLockError } from "../../core/errors/errors.js";
 import { processRefs } from "../../core/runtime/process-refs.js";
 import { dispatch } from "./dispatch.js";
@@ -19,7 +17,6 @@ function fail(error: unknown): never {
 }
 
 hideArguments(process.argv.slice(2));
-requirePackagesWith(createRequire(import.meta.url));
 process.on("uncaughtException", fail);
 process.on("unhandledRejection", fail);
 // Node's default listener adds the process id and a hint about Node flags. Deprecation warnings are meant for
