@@ -74,7 +74,7 @@ describe("a metadata record", () => {
     const after = (predecessor: string) =>
       metadataOf(found, { ...EXPECTED, origin: "next", predecessor }, later);
 
-    expect(after(EXPECTED.origin)).toEqual({ ...found, incarnation: "v.next.beef" });
+    expect(after(EXPECTED.origin)).toEqual({ ...found, incarnation: "v.next.c0ffee" });
     expect(after("other")).toMatchObject({ quarantinedUntil: 71_000 });
   });
 
