@@ -1,6 +1,8 @@
 /** A real server that may have lost data doesn't vote until all locks that it may have lost have expired. */
+import { connect } from "node:net";
 import { expect } from "vitest";
 import { redis } from "../../../src/backends/redis.js";
+import { infoFields } from "../../../src/backends/redis/info.js";
 import type { Quarantined, StatusReply } from "../../../src/core/store/backend.js";
 import { DOCUMENTED_ACL as aclLines } from "../../tools/servers/documented-acl.js";
 import { describeWithServers } from "../../tools/servers/needs.js";
@@ -126,26 +128,80 @@ await describeWithServers(
       expect(back.identity.incarnation).not.toBe(before.identity.incarnation);
     });
 
-    test.concurrent("is quarantined when its first replica is attached, since that looks like a failover", async ({
+    test.concurrent("keeps voting after a backup, after its backlog is freed, and with a first replica", async ({
       server,
       inService,
       after,
     }) => {
       const first = await server({ server: serverName, aclLines });
       const session = await inService(first);
-      const fence = await grant(session, "k");
+      await grant(session, "k", { ttlMs: 60_000 });
+      const expectNoLoss = async (): Promise<void> => {
+        // `list` compares the incarnations of two reads that write nothing.
+        const peeked = await session.peek();
+        expect(peeked.kind).toBe("in-service");
+        expect(await session.peek()).toEqual(peeked);
+        expect((await session.status()).kind).toBe("in-service");
+        expect((await acquire(session, "k", { owner: BOB })).kind).toBe("held");
+        // Version 0.1 quarantines a server whose record has any other origin.
+        const origin = `${await infoField(first, "run_id")}.${await infoField(first, "master_replid")}`;
+        expect(await first.cli("GET", "ql:meta")).toContain(`ql1 v.${origin}.0.`);
+      };
+
+      await backUp(first);
+      await expectNoLoss();
+      await freeBacklog(first);
+      await expectNoLoss();
       const second = await startReplica(first);
       after(() => second.stop());
-      await quarantined(session);
-      const reply = await session.extend({
-        key: "k",
-        owner: ALICE,
-        ttlMs: 15_000,
-        token: fence,
-        mayHeal: false,
-      });
-      expect(reply.kind, "what lives may go on").toBe("extended");
+      await expectNoLoss();
     });
+
+    test.concurrent.for<[string, (server: RunningRedis) => Promise<unknown>]>([
+      ["a restart with its data", (server) => server.restart("kept")],
+      [
+        "an eviction",
+        async (server) => {
+          await server.cli("CONFIG", "SET", "maxmemory-policy", "volatile-lru");
+          for (const bytes of ["1", "0"]) await server.cli("CONFIG", "SET", "maxmemory", bytes);
+        },
+      ],
+    ])("is quarantined if a backup follows %s", async ([, lose], { server, inService, client, session }) => {
+      const first = await server({ server: serverName, appendOnly: "always", aclLines });
+      const holder = await inService(first);
+      await grant(holder, "k");
+      await holder.close();
+
+      await lose(first);
+      await backUp(first);
+      await quarantined(session(redis(client(first))));
+    });
+
+    const resetStatistics = (server: RunningRedis) => server.cli("CONFIG", "RESETSTAT");
+    test.concurrent.for<[string, readonly ((server: RunningRedis) => Promise<unknown>)[]]>([
+      ["its backlog is freed", [freeBacklog]],
+      ["its statistics are reset", [resetStatistics]],
+      // Redis 6 has one count for all subcommands of CONFIG.
+      ["both happen", serverName === "redis-6" ? [] : [freeBacklog, resetStatistics]],
+    ])(
+      "is quarantined after a time as a replica, even if %s before any client asks",
+      async ([, steps], { server, inService, client, session, after, skip }) => {
+        if (steps.length === 0) skip("Redis 6 doesn't show that its statistics were reset");
+        const first = await server({ server: serverName, aclLines });
+        const holder = await inService(first);
+        const second = await startReplica(first);
+        after(() => second.stop());
+        await second.cli("REPLICAOF", "NO", "ONE");
+        await grant(holder, "k");
+        await holder.close();
+        await makeReplica(first, second);
+        await first.cli("REPLICAOF", "NO", "ONE");
+        expect(await first.cli("EXISTS", "ql:{:k}:l", "ql:meta"), "only the lock is lost").toBe(1);
+
+        for (const step of steps) await step(first);
+        await quarantined(session(redis(client(first))));
+      },
+    );
 
     test.concurrent("is quarantined after a failover and back that a connected client did not notice", async ({
       server,
@@ -199,4 +255,25 @@ async function makeReplica(of: RunningRedis, master: RunningRedis): Promise<void
   await eventually("in sync", async () =>
     String(await of.cli("INFO", "replication")).includes("master_link_status:up"),
   );
+}
+
+async function infoField(server: RunningRedis, name: string): Promise<string | undefined> {
+  return infoFields(String(await server.cli("INFO")))(name);
+}
+
+/** Asks for a snapshot as `redis-cli --rdb` does, and hangs up once the server has a new replication id. */
+async function backUp(server: RunningRedis): Promise<void> {
+  const before = await infoField(server, "master_replid");
+  const socket = connect(server.port, "127.0.0.1").on("error", () => undefined);
+  // The server rejects SYNC while a reply is pending.
+  socket.once("data", () => socket.write("SYNC\r\n")).write(`AUTH ${server.auth?.join(" ")}\r\n`);
+  await eventually("a new id", async () => (await infoField(server, "master_replid")) !== before);
+  socket.destroy();
+}
+
+/** By default, this happens an hour after the last replica has left. */
+async function freeBacklog(server: RunningRedis): Promise<void> {
+  await server.cli("CONFIG", "SET", "repl-backlog-ttl", "1");
+  await eventually("no backlog", async () => (await infoField(server, "repl_backlog_active")) === "0");
+  expect(await infoField(server, "second_repl_offset")).toBe("-1");
 }

@@ -25,6 +25,8 @@ const REDIS_SIGNS: Readonly<Record<string, Sign>> = {
   FLUSHALL: (server) => redis(server, "FLUSHALL"),
   FLUSHDB: (server) => redis(server, "FLUSHDB", "ASYNC"),
   SWAPDB: (server) => redis(server, "SWAPDB", "0", "1"),
+  // It fails for lack of a snapshot, but only after it has emptied the server.
+  "DEBUG RELOAD NOSAVE": (server) => redis(server, "DEBUG", "RELOAD", "NOSAVE").catch(() => undefined),
   async "an eviction"(server) {
     await redis(server, "SET", "victim", "v");
     await redis(server, "CONFIG", "SET", "maxmemory-policy", "allkeys-lru");
@@ -81,6 +83,7 @@ const SERVERS = [
 await describeWithServers(SERVERS, "servers that are empty", (name) => {
   const isRedis = !name.startsWith("memcached");
   const three = [name, name, name];
+  const allowsDebug = name === "redis-6" ? [] : ["--enable-debug-command", "yes"];
 
   test.concurrent("after a restart grant no lock until a frozen holder's lease has expired", async ({
     after,
@@ -128,7 +131,7 @@ await describeWithServers(SERVERS, "servers that are empty", (name) => {
   test.concurrent.for(Object.entries(isRedis ? REDIS_SIGNS : MEMCACHED_SIGNS))(
     "don't count as new after %s, however long they have been up",
     async ([, sign], { after, locker, server }) => {
-      const servers = await startAll([name], after, isRedis ? [] : ["-m", "4"]);
+      const servers = await startAll([name], after, isRedis ? allowsDebug : ["-m", "4"]);
       await untilOld(await lockerOn(servers, { after, locker }));
       for (const each of servers) await sign(each, { server, name });
 

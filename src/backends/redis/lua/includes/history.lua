@@ -1,0 +1,27 @@
+-- What a server process shows of its past. `info` is the output of INFO that incarnation.lua returns.
+--
+-- Returns whether the process has been a primary for as long as it has held locks, and its uptime in seconds
+-- if it shows no sign of any other loss either. Each is false if the server won't tell.
+local function history(info)
+  local function has(text, part) return string.find(text, part, 1, true) ~= nil end
+  -- A server that counts commands has counted the INFO that we were given.
+  local commands = redis.pcall('INFO', 'commandstats')
+  if type(commands) ~= 'string' or not has(commands, 'cmdstat_info:') then return false, false end
+  local function hasRun(names)
+    for _, name in ipairs(names) do
+      if string.find(commands, 'cmdstat_' .. name .. ':calls=[1-9]') then return true end
+    end
+    return false
+  end
+
+  -- Suppose A grants a lock, becomes a replica of a server that lacks it, and is promoted again. A has the
+  -- same run_id and the same metadata record, but has lost the lock. It reports the offset at which it took
+  -- over, but only until it frees its backlog, by default an hour later. The count of the command that
+  -- demoted it lasts longer, unless the statistics are reset.
+  if not has(info, '\nsecond_repl_offset:-1\r') then return false, false end
+  if hasRun({'replicaof', 'slaveof', 'failover', 'config|resetstat'}) then return false, false end
+
+  -- DEBUG RELOAD NOSAVE empties the server too, and DEBUG has no count for each subcommand.
+  local mayHaveLost = hasRun({'flushall', 'flushdb', 'swapdb', 'debug'}) or not has(info, '\nevicted_keys:0\r')
+  return true, not mayHaveLost and string.match(info, '\nuptime_in_seconds:(%d+)') or false
+end
