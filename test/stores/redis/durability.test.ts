@@ -28,4 +28,17 @@ await describeWithServers(["redis-7", "valkey-8"], "a durable backend", (serverN
     await client.acl("SETUSER", "default", "-info");
     expect(await durability()).toMatchObject({ level: "warning" });
   });
+
+  test("is rejected for its appendfsync, whatever the client's replyMapping", async ({
+    server,
+    session,
+    after,
+  }) => {
+    const { port } = await server({ server: serverName, appendOnly: "everysec" });
+    const client = new Redis({ port, host: "127.0.0.1", replyMapping: "resp3" });
+    after(() => client.disconnect());
+
+    const { findings } = await session(redis(client, { durable: true })).checkHealth();
+    expect(findings.find(({ topic }) => topic === "durability")).toMatchObject({ level: "problem" });
+  });
 });
