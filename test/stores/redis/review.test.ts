@@ -35,7 +35,7 @@ await describeWithServer("redis-7", "after a review", () => {
   test("a server whose INFO does not name its process is refused", async ({ server, client }) => {
     const c = client(await server());
     const lua = LUA.read.replace("run_id:", "no_such_line:");
-    const [, , incarnation, why] = (await c.eval(lua, 1, "ql:meta", "1", "0", "")) as readonly unknown[];
+    const [, , incarnation, why] = (await c.eval(lua, 1, "ql:meta", "1", "")) as readonly unknown[];
     expect([incarnation, why]).toEqual([null, "INFO reports no run_id or no master_replid"]);
   });
 

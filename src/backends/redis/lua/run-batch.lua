@@ -3,7 +3,8 @@
   the common cases, and decline any other. The client then falls back to compare-and-swap, with read.lua and
   swap.lua. Redis runs the whole script atomically. If one operation fails, the others still run.
 
-  KEYS: the lock of each operation, followed by the metadata record if ARGV 1 is set
+  KEYS: the lock of each operation, followed by the metadata record if ARGV 1 is set. On a Redis Cluster,
+        one lock and its counter.
   ARGV
     1  the metadata record that the client expects, or "" to skip that check (for releases, and on a Redis Cluster)
     2  "1" to also check that the server is still the incarnation named in that record
