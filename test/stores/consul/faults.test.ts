@@ -73,6 +73,35 @@ await describeWithServer("consul-1.7", "what Consul refuses", () => {
     expect(health.server).toMatch(/^Consul 1\./);
     expect(health.findings.map(({ level }) => level)).toEqual(health.findings.map(() => "good"));
   });
+
+  test("a token that may not read a held lock gets an error, instead of a free key", async ({
+    consulServer,
+    session,
+  }) => {
+    const server = await consulServer({ hcl: ACL });
+    const holder = session(backendOn(server));
+    await eventually("its rules are in force", () => putInService(holder));
+    await grant(holder, "k");
+
+    for (const readable of ["elsewhere/", "quorum-lock/meta", "quorum-lock/keys/"]) {
+      const token = await tokenFor(server, `key_prefix "${readable}" { policy = "read" }`);
+      const reader = session(backendOn(server, { token }));
+      await expectFault(reader.peekAtKeys(["k"]), "BACKEND_NO_PERMISSION");
+      await expectFault(reader.inspect("k"), "BACKEND_NO_PERMISSION");
+    }
+    const token = await tokenFor(server, 'key_prefix "quorum-lock/" { policy = "read" }');
+    expect((await session(backendOn(server, { token })).inspect("k")).lock).toBeDefined();
+  });
+
+  test("the clock that check reports is right at any point of a second", async ({ place, session }) => {
+    const opened = session(backendOn(place));
+    for (const untilMs = Date.now() + 1_000; Date.now() < untilMs;) {
+      const beforeMs = Date.now();
+      const { wallMs = Number.NaN, wallGrainMs = 1 } = await opened.checkHealth();
+      expect(wallMs + wallGrainMs).toBeGreaterThanOrEqual(beforeMs);
+      expect(wallMs - wallGrainMs).toBeLessThanOrEqual(Date.now());
+    }
+  });
 });
 
 async function tokenFor(server: { readonly port: number }, rules: string): Promise<string> {
