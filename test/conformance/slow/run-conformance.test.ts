@@ -34,6 +34,19 @@ test("passes every case for a correct backend, and closes each one", { timeout: 
   expect(open).toBe(0);
 });
 
+test.for(["has just been stamped", "the clock was set back"])(
+  "accepts a quarantine on a clock with fractions of a millisecond: %s",
+  async (name) => {
+    const clock = { nowMs: () => 1_000.25, wallMicros: () => BigInt(Date.now()) * 1_000n };
+    const make = () => {
+      const memoryBackend = memory({ clock });
+      const capabilities = { ...memoryBackend.capabilities, expiryClock: "wall" } as const;
+      return { backend: { ...memoryBackend, capabilities }, wipe: () => memoryBackend.restart("lost") };
+    };
+    expect((await runConformance(make, { only: name })).passed).toHaveLength(1);
+  },
+);
+
 test("rejects with the cases that a backend fails", async () => {
   await expect(runConformance(() => withWrite(async () => "written"), { only })).rejects.toThrow(
     /^1 of 1 conformance cases failed:\n {2}of several swaps.*: 8 of 8 swaps/,
