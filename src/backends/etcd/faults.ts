@@ -32,14 +32,25 @@ export function faultOf(backend: string, error: unknown): BackendError {
 
   for (const [says, code, what] of REPLIES)
     if (says.test(message)) return fault(code, `${what} (${message})`);
-  // gRPC ends its message with this heading even if it has no note.
-  if (NOT_SENT.test(message))
-    return notConnectedFault(backend, error, message.replace(/\.? Resolution note: *$/, ""));
+  if (NOT_SENT.test(message)) return notConnectedFault(backend, error, reasonIn(message));
   if (/request timed out|leader changed|no leader/.test(message)) {
     return fault("BACKEND_TIMEOUT", `timed out ${MAY_STILL_EXECUTE}: ${message}`);
   }
   if (/14 UNAVAILABLE|13 INTERNAL|1 CANCELLED/.test(message)) return lostConnectionFault(backend, error);
   return fault("BACKEND_REFUSED", `request failed: ${message}`);
+}
+
+/**
+ * gRPC ends its message with a heading even if it has no note. It gives no reason if it fails to connect
+ * through a proxy.
+ */
+function reasonIn(message: string): string {
+  return message
+    .replace(/\.? Resolution note: *$/, "")
+    .replace(
+      "Last error: undefined",
+      "Its HTTP proxy (grpc_proxy, https_proxy or http_proxy) opened no tunnel",
+    );
 }
 
 /** Converts an error that occurred while connecting, before any request was sent. */
