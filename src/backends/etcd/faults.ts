@@ -56,7 +56,8 @@ function reasonIn(message: string): string {
 /** Converts an error that occurred while connecting, before any request was sent. */
 export function connectFaultOf(backend: string, error: unknown): BackendError {
   const fault = faultOf(backend, error);
-  return fault.effect === "none" ? fault : notConnectedFault(backend, error);
+  const saysWhy = fault.effect === "none" || fault.code === "BACKEND_UNSUPPORTED";
+  return saysWhy ? fault : notConnectedFault(backend, error);
 }
 
 /** True if the connection is broken, or the member has lost its cluster. Another member may work. */
