@@ -8,9 +8,9 @@ import { test, TTL_MS } from "../memcached/kit.js";
 const say = ({ port }: { readonly port: number }, text: string, end = "\r\n"): Promise<string> =>
   textCall({ port, timeoutMs: 5_000, end }, `${text}\r\n`);
 
-await describeWithServer("memcached-1.6.38", "flush_all counts as a loss", (name) => {
+await describeWithServer("memcached-1.6.38", "flush_all counts as a loss", () => {
   test("so the blank server doesn't pass for one that was never used", async ({ server, inService }) => {
-    const running = await server(name);
+    const running = await server("memcached-1.6.38");
     const session = await inService(running);
     await say(running, "flush_all");
 
@@ -18,7 +18,7 @@ await describeWithServer("memcached-1.6.38", "flush_all counts as a loss", (name
   });
 
   test("even if the metadata record survives it", async ({ server, inService }) => {
-    const running = await server(name);
+    const running = await server("memcached-1.6.38");
     const session = await inService(running);
     await grant(session, "k", { ttlMs: TTL_MS });
     const [, metadata = ""] = (await say(running, "get ql:meta", "END\r\n")).split("\r\n");

@@ -20,14 +20,14 @@ async function useProxy(variables: readonly string[], after: Kit["after"]): Prom
   for (const name of variables) vi.stubEnv(name, `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`);
 }
 
-await describeWithServer("etcd-3.5", "an HTTP proxy", (name) => {
+await describeWithServer("etcd-3.5", "an HTTP proxy", () => {
   test("is only used if it is meant for gRPC, and is then named in the error", async ({
     server,
     client,
     session,
     after,
   }) => {
-    const running = await server(name);
+    const running = await server("etcd-3.5");
     const status = (options = {}) => session(etcd(client(running, options))).status();
 
     await useProxy(["http_proxy", "https_proxy"], after);
