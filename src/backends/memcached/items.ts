@@ -2,7 +2,7 @@
 import type { ClockReading } from "../../core/protocol/time.js";
 import type { Read } from "../../core/store/store.js";
 import type { Connection } from "./connection.js";
-import { expirationIn, OPCODES, type MemcachedRequest } from "./protocol.js";
+import { expirationIn, type MemcachedRequest } from "./protocol.js";
 
 /** An item's version, which memcached calls its CAS id. We only trust it on the connection that read it. */
 export type Cas = Buffer;
@@ -48,5 +48,5 @@ export function replacing(
   cas: Cas | undefined,
   expiration = 0,
 ): MemcachedRequest {
-  return { op: cas === undefined ? OPCODES.add : OPCODES.replace, key, value, cas, expiration };
+  return { op: cas === undefined ? "add" : "replace", key, value, cas, expiration };
 }
