@@ -159,6 +159,7 @@ await describeWithServers(
 
     test.concurrent.for<[string, (server: RunningRedis) => Promise<unknown>]>([
       ["a restart with its data", (server) => server.restart("kept")],
+      ["the reload of a snapshot", (server) => server.cli("DEBUG", "RELOAD", "NOSAVE")],
       [
         "an eviction",
         async (server) => {
@@ -167,8 +168,10 @@ await describeWithServers(
         },
       ],
     ])("is quarantined if a backup follows %s", async ([, lose], { server, inService, client, session }) => {
-      const first = await server({ server: serverName, appendOnly: "always", aclLines });
+      const args = serverName === "redis-6" ? [] : ["--enable-debug-command", "yes"];
+      const first = await server({ server: serverName, appendOnly: "always", aclLines, args });
       const holder = await inService(first);
+      await first.cli("SAVE");
       await grant(holder, "k");
       await holder.close();
 

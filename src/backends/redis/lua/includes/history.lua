@@ -1,7 +1,7 @@
 -- What a server process shows of its past. `info` is the output of INFO that incarnation.lua returns.
 --
--- Returns whether the process has been a primary for as long as it has held locks, and its uptime in seconds
--- if it shows no sign of any other loss either. Each is false if the server won't tell.
+-- Returns whether the process has never replaced its data with another server's or a snapshot's, and its
+-- uptime in seconds if it shows no sign of any other loss either. Each is false if the server won't tell.
 local function history(info)
   local function has(text, part) return string.find(text, part, 1, true) ~= nil end
   -- A server that counts commands has counted the INFO that we were given.
@@ -20,8 +20,9 @@ local function history(info)
   -- demoted it lasts longer, unless the statistics are reset.
   if not has(info, '\nsecond_repl_offset:-1\r') then return false, false end
   if hasRun({'replicaof', 'slaveof', 'failover', 'config|resetstat'}) then return false, false end
+  -- DEBUG RELOAD NOSAVE goes back to the last snapshot, and DEBUG has no count for each subcommand.
+  if hasRun({'debug'}) then return false, false end
 
-  -- DEBUG RELOAD NOSAVE empties the server too, and DEBUG has no count for each subcommand.
-  local mayHaveLost = hasRun({'flushall', 'flushdb', 'swapdb', 'debug'}) or not has(info, '\nevicted_keys:0\r')
+  local mayHaveLost = hasRun({'flushall', 'flushdb', 'swapdb'}) or not has(info, '\nevicted_keys:0\r')
   return true, not mayHaveLost and string.match(info, '\nuptime_in_seconds:(%d+)') or false
 end
