@@ -1,6 +1,6 @@
 /**
- * Lets memjs encode and number a request. Its own methods neither take a CAS id nor return one, so we take the
- * packet that they would send, and add the id.
+ * Lets memjs encode and number a request. Its own methods neither take a CAS id nor return one, so we take
+ * the packet that they would send, and add the id.
  */
 import { changedMemberError } from "../../core/errors/private-members.js";
 import type { MemcachedRequest } from "./protocol.js";
@@ -26,8 +26,8 @@ const CAS_AT = 16;
 const ignore = (): void => undefined;
 
 /**
- * Takes over the client's `perform`, so that its methods send nothing. The result throws `MISSING_PACKAGE` for
- * a version of memjs that works differently, such as those before 1.2, which pass no sequence number.
+ * Takes over the client's `perform`, so that its methods send nothing. The result throws `MISSING_PACKAGE`
+ * for a version of memjs that works differently, such as those before 1.2, which pass no sequence number.
  */
 export function encoderOn(client: Encoder): (request: MemcachedRequest) => Encoded {
   const taken: Encoded[] = [];
