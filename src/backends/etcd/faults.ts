@@ -32,9 +32,7 @@ export function faultOf(backend: string, error: unknown): BackendError {
 
   for (const [says, code, what] of REPLIES)
     if (says.test(message)) return fault(code, `${what} (${message})`);
-  // gRPC ends its message with this heading even if it has no note.
-  if (NOT_SENT.test(message))
-    return notConnectedFault(backend, error, message.replace(/\.? Resolution note: *$/, ""));
+  if (NOT_SENT.test(message)) return notConnectedFault(backend, error, reasonIn(message));
   if (/request timed out|leader changed|no leader/.test(message)) {
     return fault("BACKEND_TIMEOUT", `timed out ${MAY_STILL_EXECUTE}: ${message}`);
   }
@@ -42,10 +40,24 @@ export function faultOf(backend: string, error: unknown): BackendError {
   return fault("BACKEND_REFUSED", `request failed: ${message}`);
 }
 
+/**
+ * gRPC ends its message with a heading even if it has no note. It gives no reason if it fails to connect
+ * through a proxy.
+ */
+function reasonIn(message: string): string {
+  return message
+    .replace(/\.? Resolution note: *$/, "")
+    .replace(
+      "Last error: undefined",
+      "Its HTTP proxy (grpc_proxy, https_proxy or http_proxy) opened no tunnel",
+    );
+}
+
 /** Converts an error that occurred while connecting, before any request was sent. */
 export function connectFaultOf(backend: string, error: unknown): BackendError {
   const fault = faultOf(backend, error);
-  return fault.effect === "none" ? fault : notConnectedFault(backend, error);
+  const saysWhy = fault.effect === "none" || fault.code === "BACKEND_UNSUPPORTED";
+  return saysWhy ? fault : notConnectedFault(backend, error);
 }
 
 /** True if the connection is broken, or the member has lost its cluster. Another member may work. */
