@@ -26,14 +26,14 @@ export function checkTtl(option: string, value: number): number {
 const encoder = new TextEncoder();
 
 /** Checks a label, and returns it as the backends store it. Throws `INVALID_OPTION`. */
-export function checkedSuffix(label: string): string {
+export function checkedSuffix(label: string, process: string): string {
   const isLabel =
     typeof label === "string" &&
     label.trim() !== "" &&
     label.length <= MAX_LABEL_BYTES &&
     encoder.encode(label).length <= MAX_LABEL_BYTES &&
     isReadable(label);
-  if (isLabel) return ownerSuffix(label);
+  if (isLabel) return ownerSuffix(label, process);
   const rule = `readable text of 1 to ${MAX_LABEL_BYTES} bytes in UTF-8, without line breaks or control characters`;
   throw new InvalidOptionError("label", rule, label);
 }

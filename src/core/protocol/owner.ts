@@ -1,19 +1,27 @@
 /**
  * The string that identifies a lock's owner on the backends: a random secret, a colon and a human-readable
- * label. The secret of a long lock ends with its TTL, as in `SECRET~120000:LABEL`. The writer of a read/write
- * lock adds "!" before the colon, and `quorum-lock run --min-hold` adds "@" and the id of its run.
+ * label. Marks may follow the secret, in this order. A reader ignores those that it doesn't know.
+ *
+ * - `~120000`: the TTL of a long lock.
+ * - `@ID`: the run of `quorum-lock run --min-hold`.
+ * - `=web-3/4121`: the host and process id, unless they are the label.
+ * - `!`: the writer of a read/write lock.
  *
  * The secret is Redlock's unique value (Sanfilippo, "Distributed Locks with Redis"), and is new for each
  * attempt. If a client reused it, the delayed release of a failed attempt could delete the lock of its next
  * one. The label is percent-encoded, because a database may not use UTF-8.
  */
 
-/** MySQL stores owners of up to 255 bytes, and percent-encoding can triple a label's length. */
+/** An owner has at most 255 characters, and percent-encoding can triple a label's length. */
 export const MAX_LABEL_BYTES = 64;
+/** What an owner has left after its secret (32), a long TTL (9) and the id of a run (13). */
+const MAX_SUFFIX_LENGTH = 255 - 32 - 9 - 13;
 
 const SEPARATOR = ":";
 const WRITER_MARK = "!";
 const RUN_MARK = "@";
+const RUN = /^[^:@]*@(\w+)/;
+const PROCESS = /^[^:=]*=([\w.-]*)\/(\d+)/;
 /** A label may contain "~" too, so only the secret is searched. */
 const LONG_TTL = /^[^:~]*~(\d+)/;
 /** Control characters, invisible characters and line breaks, which could falsify terminal or log output. */
@@ -23,9 +31,25 @@ export function isReadable(text: string): boolean {
   return !UNSEEN.test(text);
 }
 
-/** What follows the secret in an owner string. The label must have been validated. */
-export function ownerSuffix(label: string): string {
-  return SEPARATOR + encodeURI(label);
+/**
+ * What follows the secret in an owner string. The label must have been validated. `process` is a host name
+ * and a process id, such as "web-3:4121". If a label leaves too little room, the host name is cut at the
+ * front.
+ */
+export function ownerSuffix(label: string, process: string = label): string {
+  const suffix = SEPARATOR + encodeURI(label);
+  if (process === label) return suffix;
+
+  const room = MAX_SUFFIX_LENGTH - suffix.length - "=".length;
+  const shown = process.replace(":", "/").slice(-room);
+  // A part of a process id would name another process.
+  return shown.includes("/") ? `=${shown}${suffix}` : suffix;
+}
+
+/** The host name and process id in an owner string, such as "web-3:4121". Undefined if it has no such mark. */
+export function processOf(owner: string): string | undefined {
+  const [, host, pid] = PROCESS.exec(owner) ?? [];
+  return pid === undefined ? undefined : `${host}:${pid}`;
 }
 
 /**
@@ -33,16 +57,16 @@ export function ownerSuffix(label: string): string {
  * 16 readers.
  */
 export function writerSuffix(suffix: string): string {
-  return WRITER_MARK + suffix;
+  return suffix.replace(SEPARATOR, WRITER_MARK + SEPARATOR);
 }
 
-/** Marks an {@link ownerSuffix} with the id of a run whose outcome is recorded. The id has no ":" or "~". */
+/** Marks an {@link ownerSuffix} with the id of a run whose outcome is recorded. The id is alphanumeric. */
 export function runSuffix(runId: string, suffix: string): string {
   return RUN_MARK + runId + suffix;
 }
 
 export function runIdOf(owner: string): string | undefined {
-  return secretOf(owner).split(RUN_MARK)[1];
+  return RUN.exec(owner)?.[1];
 }
 
 export function isWriter(owner: string): boolean {

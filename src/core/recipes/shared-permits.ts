@@ -13,7 +13,7 @@ import {
 } from "../locker/time/interruption.js";
 import type { Wait } from "../locker/wait/wait.js";
 import type { ResolvedAcquire } from "../options/calls.js";
-import { labelOf } from "../protocol/owner.js";
+import { labelOf, processOf } from "../protocol/owner.js";
 import { PermitLine } from "./permit-line.js";
 import type { HeldPermit, Permits } from "./permits.js";
 import { isLock, type SeenKey } from "../locker/query/read-locks.js";
@@ -207,9 +207,10 @@ function refusalFrom({ name, context }: Permits, seen: readonly SeenKey[]): Lock
   if (lock === undefined) return undefined;
 
   const label = lock.isCertain ? labelOf(lock.owner) : undefined;
+  const process = processOf(lock.owner);
   const heldSince = grantedAt(lock.fence, context.core.system.wallMs());
   return new LockHeldError(
     { key: name, votes: lock.votes(), retryAfterMs: lock.remainingMs },
-    { kind: "another-owner", holder: label === undefined ? undefined : { label, heldSince } },
+    { kind: "another-owner", holder: label === undefined ? undefined : { label, process, heldSince } },
   );
 }

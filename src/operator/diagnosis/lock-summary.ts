@@ -7,7 +7,7 @@ import type { ListCoverage, ListedBackend } from "../../core/admin/list.js";
 import type { Locker } from "../../core/api/locker.js";
 import { messageWithoutBackend } from "../../core/errors/errors.js";
 import type { ListOptions } from "../../core/options/calls.js";
-import { ageText, keyText, printable, roughMs } from "./text.js";
+import { ageText, holderName, keyText, printable, roughMs } from "./text.js";
 import type { Status, Tone } from "./tone.js";
 
 export interface FoundLocks extends ListCoverage {
@@ -59,12 +59,12 @@ export function lockStatus({ state }: KeyReport): Status {
 }
 
 export function summarizeLock(report: KeyReport): LockSummary {
-  const { key, label, ownerHash, heldSince, remainingMs, waiters, backends, token } = report;
+  const { key, label, process, ownerHash, heldSince, remainingMs, waiters, backends, token } = report;
   const owner = ownerHash === undefined ? NONE : `owner ${ownerHash}`;
   return {
     key: keyText(key),
     status: lockStatus(report),
-    holder: label === undefined ? owner : keyText(label),
+    holder: label === undefined ? owner : holderName(label, process),
     heldFor: heldSince === undefined ? NONE : ageText(heldSince),
     expiresIn: remainingMs === undefined ? NONE : roughMs(remainingMs),
     waiters: waiters === 0 ? NONE : String(waiters),

@@ -10,6 +10,11 @@ export function keyText(key: string): string {
   return printable(JSON.stringify(key));
 }
 
+/** Such as "web-3:4121", or "payout-7 on web-3:4121" for a holder with a label of its own. */
+export function holderName(label: string, process: string | undefined): string {
+  return process === undefined ? keyText(label) : `${keyText(label)} on ${process}`;
+}
+
 /** A message on one line. It may have contained line breaks and terminal escape sequences. */
 export function printable(text: string): string {
   return text

@@ -68,7 +68,9 @@ async function expectHolderShown(cli: Cli, url: string, label?: string): Promise
   const inspected = cli(["inspect", key, "--backend", url]);
   expect([await inspected.exited, inspected.stderr()]).toEqual([0, ""]);
   expect(inspected.stdout().replaceAll("\n", " ")).toMatch(
-    new RegExp(` is held by ${label ?? "\\S+:\\d+"} \\(owner \\w+\\) for [\\d.]+m?s;`),
+    new RegExp(
+      ` is held by ${label === undefined ? "" : `${label} on `}\\S+:\\d+ \\(owner \\w+\\) for [\\d.]+m?s;`,
+    ),
   );
   holder.signal("SIGTERM");
   await holder.exited;

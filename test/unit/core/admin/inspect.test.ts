@@ -1,3 +1,4 @@
+import { hostname } from "node:os";
 import { describe, expect, test } from "vitest";
 import { ownerHash } from "../../../../src/core/locker/report/events.js";
 import { secretOf } from "../../../../src/core/protocol/owner.js";
@@ -7,6 +8,8 @@ import { faulty } from "../../../../src/testing/index.js";
 import { QuorumLocker } from "../../../../src/core/api/quorum-locker.js";
 import { startedClient, startedStage, type Stage } from "../locker/stage.js";
 import { tryWithDetails } from "../../../tools/try-with-details.js";
+
+const THIS_PROCESS = `${hostname()}:${process.pid}`.slice(-64);
 
 /** Puts a lock of some attempt that died on one backend. */
 async function remains(stage: Stage, index: number, owner: string): Promise<void> {
@@ -30,6 +33,7 @@ describe("inspect", () => {
       counter: lease.token,
       ownerHash: lease.toJSON().ownerHash,
       label: "web-1",
+      process: THIS_PROCESS,
       heldSince: new Date(wonAt),
       quorum: 2,
     });
@@ -41,6 +45,7 @@ describe("inspect", () => {
       role: "holder",
       ownerHash: lease.toJSON().ownerHash,
       label: "web-1",
+      process: THIS_PROCESS,
       fence: lease.token,
       counter: lease.token,
       remainingMs: report.remainingMs,

@@ -62,7 +62,9 @@ describe("a LOCK_HELD error", () => {
     const [asked, behind] = await refusals(other, [500, 400], stage);
     for (const error of [asked, behind]) {
       expect(error).toBeInstanceOf(LockHeldError);
-      expect(error).toMatchObject({ holder: { label: "web-1", heldSince: since } });
+      expect(error).toMatchObject({
+        holder: { label: "web-1", process: `${hostname()}:${process.pid}`.slice(-64), heldSince: since },
+      });
       const time = since.toISOString().replace(/\.\d+/, "");
       expect((error as Error).message).toContain(`lock "key" is held by web-1 since about ${time}`);
     }

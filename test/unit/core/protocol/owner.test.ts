@@ -4,6 +4,9 @@ import {
   isReadable,
   labelOf,
   ownerSuffix,
+  processOf,
+  runIdOf,
+  runSuffix,
   secretOf,
   isLongLock,
   isWriter,
@@ -62,4 +65,36 @@ test("the owner of an ordinary lock has no mark", () => {
 test("only a writer's owner has the writer's mark, whatever the label", () => {
   const suffix = ownerSuffix("hello!");
   expect([suffix, writerSuffix(suffix)].map((each) => isWriter(SECRET + each))).toEqual([false, true]);
+});
+
+describe("the process beside a label", () => {
+  const HOST = `${"pod-".repeat(14)}7:4194304`;
+
+  test("leaves the label and the other marks as they are", () => {
+    const suffix = ownerSuffix("a=b/1 @c!", "web-3:4121");
+    const run = SECRET + longTtlMark(60_000, 0) + runSuffix("0a1b", suffix);
+    const writer = SECRET + writerSuffix(suffix);
+
+    expect(run).toBe(`${SECRET}~60000@0a1b=web-3/4121:a=b/1%20@c!`);
+    expect(writer).toBe(`${SECRET}=web-3/4121!:a=b/1%20@c!`);
+    expect([runIdOf(run), runIdOf(writer), isWriter(writer)]).toEqual(["0a1b", undefined, true]);
+    for (const owner of [run, writer])
+      expect([labelOf(owner), processOf(owner)]).toEqual(["a=b/1 @c!", "web-3:4121"]);
+  });
+
+  test("isn't stored twice, and isn't taken from a label", () => {
+    expect(ownerSuffix("web-3:4121", "web-3:4121")).toBe(":web-3:4121");
+    expect(processOf(SECRET + ownerSuffix("a=b/1"))).toBeUndefined();
+  });
+
+  test.each([
+    ["x".repeat(64), HOST],
+    ["ü".repeat(30), HOST.slice(-19)],
+    ["ü".repeat(32), undefined],
+  ])("is cut to fit beside %s", (label, shown) => {
+    const suffix = runSuffix("0123456789ab", ownerSuffix(label, HOST));
+    const owner = SECRET + longTtlMark(99_999_999, 0) + suffix;
+    expect(owner).toMatch(/^[!-{}~]{1,255}$/);
+    expect([labelOf(owner), processOf(owner)]).toEqual([label, shown]);
+  });
 });
