@@ -33,6 +33,22 @@ await describeWithServer("redis-7", "quorum-lock run --min-hold", (server) => {
     expect(await endOf(run())).toBe("0");
   });
 
+  test("shows an operator which job is running, and where", async ({ cli }) => {
+    const run = (key: string, command: readonly string[]) =>
+      cli(runArgs(servers, `--key shown:${key} --min-hold 10m --label job-${key}`, command));
+    await Promise.all([run("a", ["true"]).exited, run("c", ["false"]).exited]);
+    await started(run("b", ["sh", "-c", "echo started; exec sleep 300"]));
+    const backends = servers.flatMap(({ url }) => ["--backend", url]);
+
+    const listed = await endOf(cli(["list", ...backends]));
+    expect(listed).toMatch(/shown:a +finished +job-a on \S+:\d+/);
+    expect(listed).toMatch(/shown:b +running +job-b on \S+:\d+/);
+    expect(listed).toMatch(/shown:c +failed/);
+    expect(listed).not.toContain("quorum-lock#run");
+    const inspected = await endOf(cli(["inspect", "shown:a", ...backends]));
+    expect(inspected.replaceAll("\n", " ")).toMatch(/held by job-a on \S+:\d+ .*its job has finished/);
+  });
+
   test("fails on servers that may have lost a hold, and says when it will work", async ({ cli, redises }) => {
     const three = await redises(3, { server });
     const ended = await endOf(cli(runArgs(three, "--key report --min-hold 10m", ["echo", "ran"])));
@@ -101,7 +117,7 @@ await describeWithServer("redis-7", "quorum-lock run --min-hold", (server) => {
     expect(await leftMs("killed")).toBeGreaterThan(480_000);
     const hasRecord = async (each: (typeof servers)[number]): Promise<boolean> => {
       const [, runId] =
-        /@(\w+):/.exec(String(await each.cli("GET", "ql:{:killed}:l"))) ?? expect.fail("no run");
+        /@(\w+)/.exec(String(await each.cli("GET", "ql:{:killed}:l"))) ?? expect.fail("no run");
       return (await each.cli("EXISTS", `ql:{:quorum-lock#run-${runId}}:l`)) === 1;
     };
     await waitUntil(

@@ -92,7 +92,7 @@ export const FEATURES: readonly { readonly name: string; readonly files: Files; 
     name: "other kinds of lock",
     files: {
       "core/recipes": "*",
-      "core/protocol": "hold",
+      "core/protocol": "hold job-state",
       "core/locker/wait": "local-queue wait",
       "core/locker/hold": "detached-lock",
       "core/runtime": "async-context",

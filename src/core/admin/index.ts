@@ -16,4 +16,5 @@ export type { KeyListing, ListCoverage, ListedBackend } from "./list.js";
 export type { QuarantineReport, RaisedCounter, RaiseTokenReport } from "./repair.js";
 export type { ChangeProgress, ChangeServersOptions, ServerChange, ServerList } from "./change-plan.js";
 export type { ListOptions } from "../options/calls.js";
+export type { JobState } from "../protocol/job-state.js";
 export type { KeyState, LockRole } from "../protocol/key-status.js";

@@ -12,6 +12,7 @@ import type { ResolvedList } from "../options/calls.js";
 import { awaitConnections } from "../locker/query/await-connections.js";
 import { keysOn, portionsOf, queryStatusOf, type Answer } from "../locker/query/query.js";
 import type { ReadQueue } from "../locker/query/read-queue.js";
+import { isRecordKey } from "../protocol/job-state.js";
 import { inspectKeys, type KeyReport } from "./inspect.js";
 import type { Endpoint } from "../locker/endpoint/endpoint.js";
 
@@ -112,7 +113,8 @@ export function listKeys(
     const fresh: string[] = [];
     for (const page of pages) {
       for (const key of page) {
-        if (!seen.has(key)) fresh.push(key);
+        // The report of a hold says what its record shows.
+        if (!seen.has(key) && !isRecordKey(key)) fresh.push(key);
         seen.add(key);
       }
     }

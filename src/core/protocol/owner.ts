@@ -3,7 +3,7 @@
  * label. Marks may follow the secret, in this order. A reader ignores those that it doesn't know.
  *
  * - `~120000`: the TTL of a long lock.
- * - `@ID`: the run of `quorum-lock run --min-hold`.
+ * - `@ID` or `*ID`: the run under a minimum hold, of `quorum-lock run` or of a callback.
  * - `=web-3/4121`: the host and process id, unless they are the label.
  * - `!`: the writer of a read/write lock.
  *
@@ -20,6 +20,8 @@ const MAX_SUFFIX_LENGTH = 255 - 32 - 9 - 13;
 const SEPARATOR = ":";
 const WRITER_MARK = "!";
 const RUN_MARK = "@";
+const WATCHED_MARK = "*";
+const WATCHED = /^[^:*]*\*(\w+)/;
 const RUN = /^[^:@]*@(\w+)/;
 const PROCESS = /^[^:=]*=([\w.-]*)\/(\d+)/;
 /** A label may contain "~" too, so only the secret is searched. */
@@ -67,6 +69,15 @@ export function runSuffix(runId: string, suffix: string): string {
 
 export function runIdOf(owner: string): string | undefined {
   return RUN.exec(owner)?.[1];
+}
+
+/** Like {@link runSuffix}, for a run whose record only shows whether it is still running. */
+export function watchedSuffix(runId: string, suffix: string): string {
+  return WATCHED_MARK + runId + suffix;
+}
+
+export function watchedIdOf(owner: string): string | undefined {
+  return WATCHED.exec(owner)?.[1];
 }
 
 export function isWriter(owner: string): boolean {

@@ -7,6 +7,7 @@ import type { ListCoverage, ListedBackend } from "../../core/admin/list.js";
 import type { Locker } from "../../core/api/locker.js";
 import { messageWithoutBackend } from "../../core/errors/errors.js";
 import type { ListOptions } from "../../core/options/calls.js";
+import type { JobState } from "../../core/protocol/job-state.js";
 import { ageText, holderName, keyText, printable, roughMs } from "./text.js";
 import type { Status, Tone } from "./tone.js";
 
@@ -34,6 +35,7 @@ const STATES: Readonly<Record<KeyReport["state"], { readonly tone: Tone; readonl
   held: { tone: "good", rank: 3 },
   free: { tone: "neutral", rank: 4 },
 };
+const JOBS: Readonly<Record<JobState, Tone>> = { running: "good", finished: "neutral", failed: "doubtful" };
 const NONE = "-";
 
 export const NEW = "never used, or lost its data (check that your clients use the same address)";
@@ -59,11 +61,11 @@ export function lockStatus({ state }: KeyReport): Status {
 }
 
 export function summarizeLock(report: KeyReport): LockSummary {
-  const { key, label, process, ownerHash, heldSince, remainingMs, waiters, backends, token } = report;
+  const { key, job, label, process, ownerHash, heldSince, remainingMs, waiters, backends, token } = report;
   const owner = ownerHash === undefined ? NONE : `owner ${ownerHash}`;
   return {
     key: keyText(key),
-    status: lockStatus(report),
+    status: job === undefined ? lockStatus(report) : { text: job, tone: JOBS[job] },
     holder: label === undefined ? owner : holderName(label, process),
     heldFor: heldSince === undefined ? NONE : ageText(heldSince),
     expiresIn: remainingMs === undefined ? NONE : roughMs(remainingMs),
