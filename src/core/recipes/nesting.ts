@@ -8,6 +8,7 @@
 import { LockHeldError } from "../errors/errors.js";
 import { isInsideCallback, type ScopeOptions } from "../locker/hold/callback-scope.js";
 import type { Lease } from "../locker/lease.js";
+import { isRecordKey } from "../protocol/job-state.js";
 import { foundAround, runAround } from "./around.js";
 import type { Slot } from "./slot.js";
 
@@ -35,7 +36,7 @@ export class Nesting {
   }
 
   followPlainLocks(): void {
-    this.#unfollowed ??= new Set(this.#heldKeys());
+    this.#unfollowed ??= new Set([...this.#heldKeys()].filter((key) => !isRecordKey(key)));
   }
 
   /** For the callback of a plain lock or a leader. */
