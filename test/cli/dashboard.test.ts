@@ -37,6 +37,28 @@ test("only a request with the token, from the dashboard's own origin, gets the p
   expect((await startDashboard(cli, ["--backend", backend])).url.search).not.toBe(url.search);
 });
 
+test("without a quorum, it shows the last known holder, and what to do after a restart", async ({
+  cli,
+  redises,
+}) => {
+  const servers = await redises(3);
+  const urls = servers.map(({ url }) => url);
+  const host = await startHost(urls, "web-1");
+  await host.admin.bootstrap();
+  await (await host.acquire("report", { ttlMs: 600_000, keepAlive: false })).detach();
+  await host.close();
+  const { url } = await startDashboard(cli, ["--backend", urls.join()]);
+
+  await Promise.all(servers.slice(1).map((server) => server.kill()));
+  const filtered = await pageWith(urlWith(url, { q: `:${process.pid}` }), ">unknown<");
+  expect(filtered).toMatch(/report.*>unknown<.*web-1 on /);
+
+  await Promise.all(servers.slice(1).map((server) => server.restart("lost")));
+  await pageWith(url, "What to do:</b> take any lock, or run quorum-lock check");
+  await cli(["check", "--backend", urls.join()]).exited;
+  await pageWith(url, "it resumes voting automatically");
+});
+
 test("Ctrl-C stops it quietly", async ({ cli, folder }) => {
   const dashboard = await startDashboard(cli, ["--backend", `sqlite:${join(folder, "locks.db")}`]);
 

@@ -14,7 +14,7 @@ export async function startDashboard(
   cli: (args: readonly string[]) => RunningCli,
   args: readonly string[],
 ): Promise<RunningDashboard> {
-  const running = cli(["dashboard", "--port", "0", ...args]);
+  const running = cli(["dashboard", ...(args.includes("--port") ? [] : ["--port", "0"]), ...args]);
   await waitUntil({ what: "the URL", timeoutMs: 30_000, detail: running.stderr }, async () =>
     running.stdout().endsWith("\n"),
   );

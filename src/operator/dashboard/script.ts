@@ -27,7 +27,9 @@ function showOffline(why) {
 async function refresh() {
   const response = await fetch(location.href, { redirect: "manual", signal: AbortSignal.timeout(OFFLINE_AFTER_MS) });
   if (response.type === "opaqueredirect" || response.status === 401 || response.status === 403) {
-    return showOffline("you no longer have access; try reloading it");
+    // Only the command's page has a token, and each start of the command makes a new one.
+    const isCommand = document.querySelector("input[name=token]") !== null;
+    return showOffline(isCommand ? "quorum-lock dashboard has been restarted; open the new URL that it printed" : "you no longer have access; try reloading it");
   }
   if (!response.ok) return showOffline("the dashboard responded with an error");
   const page = new DOMParser().parseFromString(await response.text(), "text/html");

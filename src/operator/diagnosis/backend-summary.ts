@@ -24,18 +24,29 @@ const STATUSES: Readonly<Record<BackendClass, Status>> = {
 };
 
 /** Why there is no quorum, in one line. Undefined if there is one. */
-export function outageText({ availability, backends }: CheckReport): string | undefined {
+export function outageText(report: CheckReport): string | undefined {
+  const { availability } = report;
   if (availability.level !== "problem") return undefined;
-  const causes = backends.flatMap(({ backend, state, findings }) => {
+  return printable(`No quorum: ${groupedByText(causesOf(report)).join("; ") || availability.text}`);
+}
+
+/** What would end the outage of {@link outageText}. */
+export function outageRemedies(report: CheckReport): readonly string[] {
+  const remedies = [report.availability, ...causesOf(report)].flatMap(({ remedy }) => remedy ?? []);
+  return [...new Set(remedies)].map(printable);
+}
+
+/** For each backend that can't vote, the finding that says why. */
+function causesOf({ backends }: CheckReport): readonly (CheckFinding & { readonly backend: string })[] {
+  return backends.flatMap(({ backend, state, findings }) => {
     // A backend that answers may still be unable to grant a lock.
     const cause = findings.find(
       ({ level, topic, rejectsWrites }) =>
         rejectsWrites === true ||
         (VOTING_TOPICS.has(topic) && (level === "problem" || (topic === "state" && state !== "voting"))),
     );
-    return cause === undefined ? [] : [{ backend, text: cause.text }];
+    return cause === undefined ? [] : [{ ...cause, backend }];
   });
-  return printable(`No quorum: ${groupedByText(causes).join("; ") || availability.text}`);
 }
 
 /** Says each text once, as in "a and b: wrong username or password". */

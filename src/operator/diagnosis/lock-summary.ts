@@ -61,18 +61,41 @@ export function lockStatus({ state }: KeyReport): Status {
 }
 
 export function summarizeLock(report: KeyReport): LockSummary {
-  const { key, job, label, process, ownerHash, heldSince, remainingMs, waiters, backends, token } = report;
-  const owner = ownerHash === undefined ? NONE : `owner ${ownerHash}`;
+  const { key, job, heldSince, remainingMs, waiters, backends, token } = report;
   return {
     key: keyText(key),
     status: job === undefined ? lockStatus(report) : { text: job, tone: JOBS[job] },
-    holder: label === undefined ? owner : holderName(label, process),
+    holder: ownersOf(report).map(ownerName).join(", ") || NONE,
     heldFor: heldSince === undefined ? NONE : ageText(heldSince),
     expiresIn: remainingMs === undefined ? NONE : roughMs(remainingMs),
     waiters: waiters === 0 ? NONE : String(waiters),
     backends: `${backends.filter(({ kind }) => kind === "locked").length} of ${backends.length}`,
     token: token === undefined ? NONE : String(token),
   };
+}
+
+type Owner = Pick<KeyReport, "label" | "process" | "ownerHash">;
+
+/** Without a certain holder, as in an outage, these are the owners that the remaining backends know. */
+function ownersOf(report: KeyReport): readonly Owner[] {
+  if (report.ownerHash !== undefined) return [report];
+  const locks = report.backends.filter((view) => view.kind === "locked");
+  return [...new Map(locks.map((lock) => [lock.ownerHash, lock])).values()];
+}
+
+function ownerName({ label, process, ownerHash }: Owner): string {
+  return label === undefined ? `owner ${ownerHash}` : holderName(label, process);
+}
+
+/** True if the key or an owner contains `text`, either as it is stored or as it is shown. Ignores case. */
+export function matchesFilter(report: KeyReport, text: string): boolean {
+  const wanted = text.trim().toLowerCase();
+  if (wanted === "") return true;
+
+  const owners = ownersOf(report);
+  const stored = [report.key, ...owners.map(({ label = "" }) => label)];
+  const shown = [keyText(report.key), owners.map(ownerName).join(", ")];
+  return [...stored, ...shown].some((each) => each.toLowerCase().includes(wanted));
 }
 
 /** Such as "12 locks, 3 waiting". */

@@ -105,6 +105,49 @@ await describeWithServer("chromium", "the dashboard", () => {
     expect(errors).toEqual([]);
   });
 
+  test("finds a key that was copied from the page, and shows its token on a phone", async ({
+    cli,
+    redises,
+  }) => {
+    const { host, dashboard } = await deploy(cli, await redises(3));
+    const { token } = await host.acquire('say  "hi"\\\n\u202e', KEPT);
+    await host.acquire("other", KEPT);
+    const { page } = await open(dashboard.url, PHONE);
+    await shows(page, "other");
+
+    await page
+      .getByRole("searchbox")
+      .fill(await page.locator("#locks tbody th", { hasText: "say" }).innerText());
+    await page.keyboard.press("Enter");
+    await page.waitForURL(/q=/);
+    expect(await page.locator("#locks tbody").allInnerTexts()).toEqual([expect.stringContaining(`${token}`)]);
+    expect(await overflowOf(page)).toBe(0);
+  });
+
+  test("keeps the other columns as wide beside a long key", async ({ cli, redises }) => {
+    const { host, dashboard } = await deploy(cli, await redises(3), "monthly-payouts");
+    await host.acquire("short", KEPT);
+    const { page } = await open(dashboard.url);
+    const holder = page.locator("#locks tbody", { hasText: "short" }).locator("td.text");
+    const before = await holder.boundingBox();
+
+    await host.acquire("W".repeat(400), KEPT);
+    await shows(page, "WWW");
+    const after = await holder.boundingBox();
+    expect(after?.height).toBeLessThan(1.2 * (before?.height ?? 0));
+    expect(after?.width).toBeGreaterThan(0.9 * (before?.width ?? Infinity));
+  });
+
+  test("points to the new URL after a restart of the command", async ({ cli }) => {
+    const dashboard = await startDashboard(cli, ["--demo"]);
+    const { page } = await open(dashboard.url);
+    dashboard.signal("SIGTERM");
+    await dashboard.exited;
+
+    await startDashboard(cli, ["--demo", "--port", dashboard.url.port]);
+    await shows(page, "open the new URL that it printed");
+  });
+
   test("gives a hostile page nothing, even if that page knows the token", async ({ cli, redises }) => {
     const { host, dashboard } = await deploy(cli, await redises(3));
     await host.acquire("payouts", KEPT);
