@@ -32,6 +32,7 @@ const PATTERNS = {
   "slow-commits": /^test\/stores\/nightly\/slow-commits\./,
   logins: /^test\/stores\/nightly\/logins\./,
   exit: /^test\/stores\/nightly\/exit\./,
+  upgrade: /^test\/stores\/nightly\/upgrade\//,
   "condition-rules": /\/nightly\/condition-rules\./,
   adapters: /^test\/stores\/(consul|etcd|memcached|mongodb|mysql|zookeeper|nightly|format|options)\b/,
   stores: /^test\/stores\//,

@@ -18,6 +18,7 @@ jobs:
           - slow-commits
           - logins
           - exit
+          - upgrade
           - condition-rules
           - adapters
           - stores
@@ -49,6 +50,11 @@ jobs:
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v4
+        with:
+          # The part "upgrade" builds the last release from the history.
+          fetch-depth: 0
+      # In a container, the checkout belongs to another user.
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/cache@v4
         with:
           path: .cache/servers
