@@ -40,6 +40,7 @@ Exits with 1 when a promise was broken; the histories are kept then, and where i
   --seed S            the plan of faults and what clients do; when things happen is real (default: random, printed)
   --plant NAME        break something on purpose; the verdict must see it
   --json FILE         also write the verdict there
+  --report            instead, run the setups of docs/internals/fault-report.md, and rewrite that page
   --help
 
 Phases:
@@ -52,7 +53,7 @@ ${Object.entries(PLANTS)
 `;
 
 /** Throws an error with one line for the user. */
-export function parseOptions(words: readonly string[]): ChaosOptions | "help" {
+export function parseOptions(words: readonly string[]): ChaosOptions | "help" | "report" {
   const { values } = parseArgs({
     args: [...words],
     options: {
@@ -66,10 +67,13 @@ export function parseOptions(words: readonly string[]): ChaosOptions | "help" {
       plant: { type: "string" },
       moves: { type: "string", default: "0" },
       json: { type: "string" },
+      report: { type: "boolean", default: false },
       help: { type: "boolean", default: false },
     },
   });
   if (values.help) return "help";
+  if (values.report && words.length > 1) throw new Error("--report takes no other options");
+  if (values.report) return "report";
   const minutes = number("--minutes", values.minutes, { min: 0.05, max: 1_440 });
   const seed =
     values.seed === undefined

@@ -56,7 +56,7 @@ export interface Stage {
 }
 
 /** Short, so that many data losses fit into a run. A quarantine lasts slightly longer than this. */
-const MAX_VALIDITY_MS = 2_000;
+export const MAX_VALIDITY_MS = 2_000;
 const CLOCK_SKEW_MS = 100;
 /** Each client reaches the servers through proxies of its own. */
 const LIST_ID = "chaos";
