@@ -97,7 +97,10 @@ async function contend(
 }
 
 interface Redlock {
-  acquire(keys: readonly string[], ttlMs: number): Promise<{ readonly expiration: number }>;
+  acquire(
+    keys: readonly string[],
+    ttlMs: number,
+  ): Promise<{ readonly expiration: number; readonly attempts: readonly Promise<unknown>[] }>;
 }
 
 /** redlock has no tokens. Numbering its grants in their order leaves only exclusion to be judged. */
@@ -114,7 +117,9 @@ async function redlockClients(
     closing.push(...clients.map((client) => () => client.disconnect()));
     const redlock = new Redlock(clients, { retryCount: WAIT_MS / RETRY_MS, retryDelay: RETRY_MS });
     return async (key) => {
-      const { expiration } = await redlock.acquire([key], CONTROL_TTL_MS);
+      const { expiration, attempts } = await redlock.acquire([key], CONTROL_TTL_MS);
+      // ioredis would resend an unanswered vote after the restart, and so happen to restore the lock.
+      await Promise.all(attempts);
       return { token: ++grants, remainingMs: expiration - Date.now() };
     };
   };

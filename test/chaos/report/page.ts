@@ -31,7 +31,7 @@ export function hasPassed({ setups, redlock, ours }: Report): boolean {
 export function reportPage(report: Report): string {
   const { setups, redlock, ours, redlockVersion } = report;
   const versions = new Set(
-    setups.flatMap(({ verdict }) => verdict?.phases.flatMap((each) => each.versions) ?? []),
+    setups.flatMap(({ verdict }) => verdict?.phases.flatMap((each) => each.versions.map(productOf)) ?? []),
   );
   const overlaps = setups.reduce((sum, { verdict }) => sum + (verdict?.overlapsOutside ?? 0), 0);
   const summary = hasPassed(report)
@@ -42,7 +42,7 @@ export function reportPage(report: Report): string {
 
 # Fault report
 
-**${summary}** This is our own test, on one machine, and not an independent audit. To repeat it, you need Linux, Go and [the servers](../../CONTRIBUTING.md#servers):
+**${summary}** This is our own test, on one machine, and not an independent audit. To repeat it, you need a quarter of an hour, Linux, Go and [the servers](../../CONTRIBUTING.md#servers):
 
 \`\`\`sh
 npm ci && npm run fault-report
@@ -74,7 +74,7 @@ ${table(
   [controlRow(`redlock ${redlockVersion}`, redlock), controlRow("quorum-lock", ours)],
 )}
 
-This is a known limit of [Redlock](redlock.md), and no bug in that library: the algorithm needs servers that keep their data, or that stay down for a TTL. redlock has no fencing tokens, so the control makes no guarded writes.
+This is a known limit of [Redlock](redlock.md), not a bug in that library: the algorithm needs servers that keep their data, or that stay down for a TTL. redlock has no fencing tokens, so the control makes no guarded writes.
 
 ## The faults
 
@@ -96,6 +96,11 @@ function resultOf(verdict: Verdict | undefined): string {
   const { violations, handovers, faultsInAll, writes } = verdict;
   if (violations.length > 0) return `**violations: ${count(violations.length)}**`;
   return Math.min(handovers, faultsInAll, writes.accepted) === 0 ? "**too little happened**" : PASSED;
+}
+
+/** A version begins with the name of its kind of backend, which isn't always the product's. */
+function productOf(version: string): string {
+  return version.replace(/^redis-\w+/, "redis").replace(/^mysql/, "mariadb");
 }
 
 function resultRow({ name, verdict }: SetupResult): readonly string[] {
