@@ -1,4 +1,4 @@
-/** Builds the last release from this repository's history, for the tests that run it beside the current code. */
+/** Builds the last release from the git history, for the tests that run it beside the current code. */
 // @ts-check
 import { existsSync } from "node:fs";
 import { mkdir } from "node:fs/promises";

@@ -48,7 +48,7 @@ export function ownerSuffix(label: string, process: string = label): string {
   return shown.includes("/") ? `=${shown}${suffix}` : suffix;
 }
 
-/** The host name and process id in an owner string, such as "web-3:4121". Undefined if it has no such mark. */
+/** The host name and process id in an owner string, such as "web-3:4121". Undefined without that mark. */
 export function processOf(owner: string): string | undefined {
   const [, host, pid] = PROCESS.exec(owner) ?? [];
   return pid === undefined ? undefined : `${host}:${pid}`;

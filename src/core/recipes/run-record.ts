@@ -22,7 +22,7 @@ const RUN_ID_LENGTH = 12;
 
 /**
  * Takes the hold of a callback, which has a record until it is released. Rejects like
- * {@link acquireWithMinHold}. The callback doesn't wait for the record, and a call that is skipped takes none.
+ * {@link acquireWithMinHold}. The callback doesn't wait for the record, and a skipped call takes none.
  */
 export async function acquireWatchedHold(
   internals: LockerInternals,

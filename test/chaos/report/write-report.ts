@@ -45,7 +45,10 @@ export async function writeReport(stopped: AbortSignal): Promise<boolean> {
     console.log(`\n${name}`);
     const options = parseOptions(words.split(" ")) as ChaosOptions;
     // A missing server shouldn't cost the results of the other setups. The page says that it didn't run.
-    const verdict = await runRounds(options, stopped).catch((error: unknown) => void console.error(error));
+    const verdict = await runRounds(options, stopped).catch((error: unknown) => {
+      console.error(error);
+      return undefined;
+    });
     setups.push({ name, words: `${words} --seed ${options.seed}`, verdict });
   }
   if (stopped.aborted) throw new Error(`interrupted, so ${PAGE} is unchanged`);

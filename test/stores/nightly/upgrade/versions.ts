@@ -39,7 +39,7 @@ function builtIn(folder: string, name: string): Version {
 const released = builtIn(await buildReleased(), "the release");
 const current = builtIn(fileURLToPath(new URL("../../../..", import.meta.url)), "the current code");
 
-/** An upgrade and a rollback. `first` is the first to use the servers, and `second` meets what it has stored. */
+/** `first` is the first to use the servers, and `second` meets what it has stored. */
 export const DIRECTIONS: readonly { title: string; first: Version; second: Version }[] = [
   { title: "an upgrade", first: released, second: current },
   { title: "a rollback", first: current, second: released },
