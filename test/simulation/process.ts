@@ -192,6 +192,7 @@ export function createSimProcess(kernel: Kernel, name: string, clocks: Clocks): 
       return proposal;
     },
     random: dice.random,
+    processName: LABEL,
     newOwner(): string {
       const owner = `${name}-${owners.length + 1}`;
       // As the backends see it.

@@ -87,6 +87,8 @@ export interface System {
   random(): number;
   /** Returns a new owner id: 128 cryptographically secure random bits, as a string. */
   newOwner(): string;
+  /** Replaces the host name and process id, so that a simulated world is the same on every machine. */
+  readonly processName?: string;
   /** Runs `run` once after about `delayMs`. */
   startTimer(purpose: TimerPurpose, delayMs: number, run: () => void): Timer;
   /** Cancels a timer. Does nothing if the timer has already fired. */
