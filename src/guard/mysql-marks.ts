@@ -178,7 +178,9 @@ async function read(marks: Marks, ids: readonly string[], locking: "" | "FOR UPD
   const result = await run(
     marks,
     `SELECT CAST(CONCAT('${MARK_LABEL}', HEX(k), ' ', token) AS CHAR) AS mark ` +
-      `FROM ${tableOf(marks.settings)} FORCE INDEX (PRIMARY) WHERE k IN (${ids.map((id) => `X'${id}'`).join(", ")}) ${locking}`,
+      `FROM ${tableOf(marks.settings)} FORCE INDEX (PRIMARY) WHERE k IN (${ids.map((id) => `X'${id}'`).join(", ")}) ` +
+      // Otherwise a session's `sql_select_limit` would hide rows.
+      `LIMIT ${ids.length} ${locking}`,
   );
 
   const rows = new Map<string, bigint>();

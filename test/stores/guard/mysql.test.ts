@@ -57,7 +57,9 @@ await describeWithServers(["mariadb", "mariadb-11.8", "mysql-8.4", "mysql-9"], "
     oddConnections: async () => {
       const connection = await connect({ charset: "latin1_swedish_ci" });
       await connection.query("SET SESSION sql_mode = 'NO_BACKSLASH_ESCAPES,ANSI_QUOTES'");
-      return [connection];
+      const limited = await connect();
+      await limited.query("SET SESSION sql_select_limit = 1, sql_safe_updates = 1");
+      return [connection, limited];
     },
     destroy: (connection) => connection.destroy(),
     begin: async (connection, level) => {
