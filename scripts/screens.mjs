@@ -3,46 +3,9 @@
  * to date.
  */
 import { reportText } from "../dist/operator/cli/commands/inspect.js";
-import { diagnose } from "../dist/operator/diagnosis/diagnose.js";
-import { checkReportText } from "../dist/operator/cli/check/report.js";
-import { health } from "../dist/backends/redis/health-check.js";
-import { resolveOptions } from "../dist/core/options/locker.js";
-import { memory } from "../dist/backends/memory.js";
 
 const TOKEN = 1796000000000000;
 const fence = (text) => `\`\`\`\n${text}\n\`\`\``;
-
-/** The health report of a Redis with the given eviction policy. */
-function redis(policy) {
-  const memory = `maxmemory:${policy === "noeviction" ? 0 : 10_485_760}\nmaxmemory_policy:${policy}`;
-  const info = `redis_version:7.0.15\nrole:master\naof_enabled:0\n${memory}`;
-  return health({ info, serverMs: 0, appendfsync: "no", durable: false, needsInfo: true });
-}
-
-function examined(backend, { offsetMs = 1, policy = "noeviction" }) {
-  const identity = { serverId: backend, incarnation: backend };
-  return {
-    backend,
-    kind: "redis",
-    capabilities: { durable: false },
-    status: { kind: "reply", reply: { kind: "in-service", identity } },
-    latencyMs: 0.4,
-    health: { kind: "reply", reply: redis(policy) },
-    clock: { offsetMs, uncertaintyMs: 1 },
-    sameServerAs: [],
-  };
-}
-
-/** `quorum-lock check` on three servers, of which two have a problem. */
-export function checkScreen() {
-  const { deployment } = resolveOptions({ backends: [memory(), memory(), memory()] });
-  const backends = [
-    examined("redis:a.example:6379", {}),
-    examined("redis:b.example:6379", { policy: "allkeys-lru" }),
-    examined("redis:c.example:6379", { offsetMs: -3_004 }),
-  ];
-  return fence(checkReportText(diagnose(backends, deployment, new Map())));
-}
 
 function view(backend, more) {
   return { backend, kind: "free", counter: TOKEN, quarantinedMs: undefined, ...more };

@@ -4,6 +4,7 @@ import type { WithSystem, WithSettings, WithLifecycle } from "../locker/parts.js
 import type { WithServers } from "../locker/servers/servers.js";
 import type { Endpoint } from "../locker/endpoint/endpoint.js";
 import { keysOn, portionsOf, query } from "../locker/query/query.js";
+import { isRecordKey } from "../protocol/job-state.js";
 import { labelOf } from "../protocol/owner.js";
 
 /** A detached or long lock. The servers don't know whether it still has a holder. */
@@ -33,7 +34,8 @@ export async function findLongLocks(
     const answer = await query(core, endpoint, (session, requester) => session.inspect(key, requester));
     if (answer.kind === "fault") throw answer.error;
     const { owner = "", remainingMs = 0 } = answer.reply.lock ?? {};
-    if (remainingMs > longerThanMs) locks.set(key, { key, label: labelOf(owner), remainingMs });
+    if (remainingMs > longerThanMs && !isRecordKey(key))
+      locks.set(key, { key, label: labelOf(owner), remainingMs });
   };
 
   const listed: Endpoint[] = [];
