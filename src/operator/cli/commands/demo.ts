@@ -1,6 +1,6 @@
 /** `quorum-lock demo`: five backends in this process, two holders and typical faults. */
-import { createRequire } from "node:module";
-import { join, relative } from "node:path";
+import { relative } from "node:path";
+import { fileURLToPath } from "node:url";
 import { setTimeout as delay } from "node:timers/promises";
 import { LockHeldError, messageOf, type VoteReport } from "../../../core/errors/errors.js";
 import { formatMs } from "../../../core/errors/format.js";
@@ -151,8 +151,8 @@ function summarise(adas: Lease, bens: Lease): void {
 
 /** The real path of a guide, because the demo is often run in a clone, where `DOCS` doesn't exist. */
 function guide(file: string): string {
-  const manifest = createRequire(import.meta.url).resolve("quorum-lock/package.json");
-  return relative(process.cwd(), join(manifest, "../docs", file));
+  // This code is published in dist/bin/.
+  return relative(process.cwd(), fileURLToPath(new URL(`../../docs/${file}`, import.meta.url)));
 }
 
 /** Returns a function that formats the votes for the locker's latest acquire or renewal. */
