@@ -174,9 +174,15 @@ export const STAMP_BUGS: readonly StampBug[] = [
   },
   {
     without: "a change of settings keeps the stored addresses",
-    edits: [edit(LIST_CHANGE, "!found.every((each) => hasSettingsOf(kept, each))", "false")],
+    edits: [edit(LIST_CHANGE, "!recognized.every((each) => hasSettingsOf(kept, each))", "false")],
     incident: "an operator changes a setting through a tunnel, and is interrupted",
     harm: REFUSED,
+  },
+  {
+    without: "a copy of a stamp doesn't count for the server that it came from",
+    edits: [edit(LIST_CHANGE, "&& !mayBeCopy", "")],
+    incident: "a change moves to servers that were loaded from backups of the old ones",
+    harm: TWO_HOLDERS,
   },
   {
     without: "a change reaches every new server",

@@ -516,13 +516,20 @@ export const INCIDENTS = {
     await world.interruptChange(servers, options, isLast);
     slow.losesStamps = false;
 
-    // A command that has finished would rename the servers when it is repeated.
-    if (
-      (await world.until(world.tryToHold(world.newHost(servers, settings), "report"))) ===
-      "DEPLOYMENT_MISMATCH"
-    )
-      await world.change(servers, options);
+    await world.change(servers, options);
     await world.contend(world.newHost(servers, settings), 2 * RECOVERY_MS);
+  },
+
+  async "a change moves to servers that were loaded from backups of the old ones"(world) {
+    const old = await world.deploy("VVV");
+    const copies = world.newServers("VVV");
+    for (const [i, copy] of copies.entries()) await copy.loadBackupOf(old[i] as Server);
+
+    if (await world.succeeds(world.change(copies, {})))
+      return competeApart(world, world.newHost(old), world.newHost(copies));
+    await world.change(copies, { remove: old });
+    await world.refuse(world.newHost(old));
+    await world.contend(copies, RECOVERY_MS);
   },
 
   async "a change reaches none of the old servers"(world) {

@@ -79,6 +79,12 @@ export class RestartingServer {
     };
   }
 
+  async loadBackupOf(other: RestartingServer): Promise<void> {
+    await other.save();
+    this.#snapshot = other.#snapshot;
+    await this.restartFromSnapshot();
+  }
+
   async restartFromSnapshot(): Promise<void> {
     const { records = [], metadata } = this.#snapshot ?? {};
     this.restart();

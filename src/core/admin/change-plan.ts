@@ -21,7 +21,7 @@ import {
   type ChangedServer,
   type FoundServer,
 } from "../protocol/list-change.js";
-import { listOf, type List } from "../protocol/stamp.js";
+import { listOf, type List, type Stamp } from "../protocol/stamp.js";
 import { isStoredVoters } from "../protocol/stored-voters.js";
 import { quarantineMs } from "../protocol/validity.js";
 import type { Backend, StampReading } from "../store/backend.js";
@@ -47,6 +47,11 @@ export interface ChangeServersOptions {
    * be listed. Default false.
    */
   readonly force?: boolean | undefined;
+  /**
+   * Stamps this locker's addresses, where a change of settings would keep the stored ones. It also takes this
+   * to rename servers whose last change has kept them. Default false.
+   */
+  readonly rename?: boolean | undefined;
   /** Stops the change, which then rejects with `ABORTED`. Locking stays paused until you repeat the call. */
   readonly signal?: AbortSignal | undefined;
   readonly onProgress?: ((progress: ChangeProgress) => void) | undefined;
@@ -101,16 +106,17 @@ interface Connection {
   readonly fault: BackendError | undefined;
 }
 
-/** The new and the removed servers, and the list to stamp on the former. @internal */
+/** The new and the removed servers, and the stamp for the former. @internal */
 export interface Change {
   readonly servers: readonly Server[];
-  readonly next: List;
+  readonly next: Stamp;
 }
 
 const OPTIONS = optionNames<ChangeServersOptions>({
   remove: true,
   othersAreStopped: true,
   force: true,
+  rename: true,
   signal: true,
   onProgress: true,
 });
@@ -143,7 +149,7 @@ export async function withServers<T>(
 
     const wanted = listOf(core.resolved.deployment);
     const isPinned = wanted.id !== defaultIdOf(core.resolved.backends);
-    return await use(resolveChange(found, { ...wanted, isPinned }));
+    return await use(resolveChange(found, { ...wanted, isPinned, isRenaming: options.rename === true }));
   } finally {
     await Promise.all(removed.endpoints.map((endpoint) => endpoint.close()));
   }
@@ -161,7 +167,7 @@ function checkedOptions(options: ChangeServersOptions): readonly Backend[] {
   rejectUnknownOptions(options, OPTIONS, "the options of changeServers");
   const { remove = [] } = options;
   if (!Array.isArray(remove)) throw new InvalidOptionError("remove", "an array of backends", remove);
-  for (const name of ["othersAreStopped", "force"] as const) {
+  for (const name of ["othersAreStopped", "force", "rename"] as const) {
     const { [name]: value = false } = options;
     if (typeof value !== "boolean") throw new InvalidOptionError(name, "true or false", value);
   }
@@ -216,14 +222,14 @@ async function snapshottingAmong(core: Parts, endpoints: readonly Endpoint[]): P
 }
 
 const IF_YOURS =
-  "If they are your old servers, name them with remove (--remove), and make sure that they respond";
+  "If they are your old servers, or those whose backups you have loaded, name them with remove (--remove), and make sure that they respond";
 const IF_STOPPED =
   "If they are switched off permanently, confirm that with othersAreStopped (--others-are-stopped)";
 /** With `remove`, the command would retire the other deployment's servers. */
 const IF_FOREIGN =
   "If they belong to another application or environment, never remove them. Give this one its own prefix if " +
-  "they share a server. If the stamp only came with a copy of their data, confirm with othersAreStopped too, " +
-  "which leaves them alone";
+  "they share a server. If you only have a copy of their data, and no client of yours uses them, confirm with " +
+  "othersAreStopped too, which leaves them alone";
 
 /** Throws unless the change is safe. */
 function checkVerdict(
@@ -281,11 +287,15 @@ function checkVerdict(
   }
 }
 
-/** A removed backend may share its server with a new one, as when only the prefix changes. */
+/**
+ * A removed backend may share its server with a new one, as when only the prefix changes. It may
+ * also share its incarnation, if the new one has a copy of its data.
+ */
 function rejectDuplicates(servers: readonly Server[]): void {
   for (const [i, { endpoint, identity, isRemoved }] of servers.entries()) {
-    const field = isRemoved ? "incarnation" : "serverId";
-    const same = identity && servers.slice(0, i).find((other) => other.identity?.[field] === identity[field]);
+    const isSame = ({ identity: other }: Server): boolean =>
+      other?.serverId === identity?.serverId && (!isRemoved || other?.incarnation === identity?.incarnation);
+    const same = identity && servers.slice(0, i).find(isSame);
     if (same !== undefined) throw new SameBackendError([same.endpoint.backend.name, endpoint.backend.name]);
   }
 }

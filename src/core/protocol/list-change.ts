@@ -5,7 +5,7 @@
  * once, a change from ABC to ABD that is interrupted after A would leave B and C to the old list, and let the
  * new list add D to A.
  */
-import { isSameList, NO_LIST, type List, type Stamp } from "./stamp.js";
+import { isSameList, NO_LIST, stampOf, type List, type Stamp } from "./stamp.js";
 import { isStoredVoters } from "./stored-voters.js";
 
 /** A server of the new list, or one that is being removed. */
@@ -15,6 +15,11 @@ export interface ChangedServer {
   readonly isRemoved: boolean;
   readonly hasReplied: boolean;
   readonly stamp: Stamp | undefined;
+  /**
+   * Another server process has written its record. It has restarted since, or was loaded from a backup of a
+   * server that is still running. Default false.
+   */
+  readonly mayBeCopy?: boolean;
   /** It votes for the new list already. */
   readonly isOwn: boolean;
 }
@@ -29,7 +34,15 @@ export interface FoundServer extends Omit<ChangedServer, "isOwn"> {
 export interface WantedList extends List {
   /** The id is a `listId`, and not a hash of the addresses. */
   readonly isPinned: boolean;
+  /** The operator has confirmed that clients will use these addresses. */
+  readonly isRenaming: boolean;
 }
+
+/**
+ * Marks the stamp of a change that has kept the stored addresses. Repeating that command changes no setting,
+ * so it would otherwise pass for a rename. It is stored among the founders, which every version copies.
+ */
+const KEPT_ADDRESSES = "kept-addresses";
 
 /**
  * Decides which list to stamp, and gives each server the name by which the stamps know it.
@@ -39,24 +52,64 @@ export interface WantedList extends List {
  */
 export function resolveChange<Found extends FoundServer>(
   found: readonly Found[],
-  { isPinned, ...wanted }: WantedList,
-): { readonly next: List; readonly servers: readonly (Found & ChangedServer)[] } {
-  const stored = listOfExactly(found);
-  const kept = stored && { ...wanted, id: stored.id, servers: stored.servers };
-  const keepsAddresses =
-    kept !== undefined &&
-    kept.servers.join() !== wanted.servers.join() &&
-    (isPinned ? kept.id === wanted.id : !found.every((each) => hasSettingsOf(kept, each)));
-
-  const next = keepsAddresses ? kept : wanted;
+  { isPinned, isRenaming, ...wanted }: WantedList,
+): { readonly next: Stamp; readonly servers: readonly (Found & ChangedServer)[] } {
+  const kept = isRenaming ? undefined : listToKeep(found, wanted, isPinned);
+  const next = kept === undefined ? stampOf(wanted) : stampOf(kept, [KEPT_ADDRESSES]);
   const servers = found.map((each, index) => ({
     ...each,
     // We can't tell which stored address is whose, but each server has one, and the rules only count them.
-    address: keepsAddresses ? (kept.servers[index] as string) : each.address,
+    address: (isRecognized(each) ? kept?.servers[index] : undefined) ?? each.address,
     stamp: each.stamp && withVotersNamed(each.stamp, found),
     isOwn: votesFor(next, each),
   }));
   return { next, servers };
+}
+
+/** The wanted settings under the stored id and addresses. Undefined if the operator's addresses apply. */
+function listToKeep(found: readonly FoundServer[], wanted: List, isPinned: boolean): List | undefined {
+  const stored = listUnderOtherNames(found);
+  if (stored === undefined) return undefined;
+
+  const kept = { ...wanted, id: stored.id, servers: stored.servers };
+  const recognized = found.filter(isRecognized);
+  const changesSettings = !recognized.every((each) => hasSettingsOf(kept, each));
+  if (!isPinned)
+    return changesSettings || recognized.some(({ stamp }) => stamp?.founders.includes(KEPT_ADDRESSES))
+      ? kept
+      : undefined;
+
+  // Under a pinned id, a blank server may be a replacement for one that hangs, which needs a new id.
+  return wanted.id === stored.id && (changesSettings || recognized.length === found.length)
+    ? kept
+    : undefined;
+}
+
+/**
+ * The list whose servers these are, going by their stamps. Undefined if they have its addresses, or if any
+ * server is added or removed.
+ */
+function listUnderOtherNames(found: readonly FoundServer[]): List | undefined {
+  const recognized = found.filter(isRecognized);
+  const list = recognized[0]?.stamp;
+  if (list === undefined || isStoredVoters(list) || list.servers.length !== found.length) return undefined;
+  const belongs = ({ stamp }: FoundServer): boolean =>
+    stamp?.id === list.id && stamp.servers.join() === list.servers.join();
+  if (found.some(({ isRemoved }) => isRemoved) || !recognized.every(belongs)) return undefined;
+
+  // A blank server beside stored addresses is a replacement. Behind a tunnel, it has more likely restarted.
+  const renamed = found.filter(({ address }) => !list.servers.includes(address));
+  const isSame = recognized.length === found.length || renamed.length === found.length;
+  return renamed.length > 0 && isSame ? list : undefined;
+}
+
+/**
+ * True if its stamp shows which list it belongs to. Suppose D, E and F are loaded from backups of A, B and C.
+ * If their stamps passed for those servers under new names, a change would retire the copies, and the old
+ * clients would go on locking on A, B and C.
+ */
+function isRecognized({ stamp, mayBeCopy = false }: Pick<ChangedServer, "stamp" | "mayBeCopy">): boolean {
+  return stamp !== undefined && stamp.quorum !== NO_LIST && !mayBeCopy;
 }
 
 export function votesFor(list: List, server: Pick<FoundServer, "stamp" | "hasSameDurability">): boolean {
@@ -68,15 +121,6 @@ function hasSettingsOf(
   { stamp, hasSameDurability }: Pick<FoundServer, "stamp" | "hasSameDurability">,
 ): boolean {
   return stamp !== undefined && isSameList(stamp, list) && hasSameDurability;
-}
-
-/** The list whose servers these are, going by their stamps alone. Undefined if any is added or removed. */
-function listOfExactly(found: readonly FoundServer[]): List | undefined {
-  const list = found[0]?.stamp;
-  if (list === undefined || list.quorum === NO_LIST || isStoredVoters(list)) return undefined;
-  const belongs = ({ isRemoved, stamp }: FoundServer): boolean =>
-    !isRemoved && stamp?.id === list.id && stamp.servers.join() === list.servers.join();
-  return found.length === list.servers.length && found.every(belongs) ? list : undefined;
 }
 
 /** Replaces the id of each stored voter that has replied with its address. Other stamps have no such ids. */
@@ -159,8 +203,8 @@ function isOldListUnknown(servers: readonly ChangedServer[], lists: readonly Lis
  * the voters has the same record as those that remain.
  */
 export function meetsEveryQuorum(old: List, servers: readonly ChangedServer[]): boolean {
-  const hasStamp = ({ stamp }: ChangedServer): boolean =>
-    stamp !== undefined && isSameList(stamp, old) && !isStoredVoters(old);
+  const hasStamp = (server: ChangedServer): boolean =>
+    isRecognized(server) && isSameList(server.stamp as Stamp, old) && !isStoredVoters(old);
   const reached = servers.filter(
     (each) => each.hasReplied && (hasStamp(each) || old.servers.includes(each.address)),
   );

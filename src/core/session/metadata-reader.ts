@@ -8,6 +8,7 @@ import {
   hasNewerFormat,
   hasOtherStamp,
   intactForMs,
+  isWrittenHere,
   metadataOf,
   metadataStamped,
   parseMetadata,
@@ -70,6 +71,10 @@ export class MetadataReader {
   stamped(current: Metadata, write: Omit<StampWrite, "index">, seen: Read<unknown>): Metadata | undefined {
     const fresh = this.#freshAt(seen, this.#newId());
     return metadataStamped(current, write, { expected: this.#expectedIn(seen), fresh });
+  }
+
+  isWrittenHere(metadata: Metadata, seen: Read<unknown>): boolean {
+    return isWrittenHere(metadata, this.#expectedIn(seen));
   }
 
   hasSameDurability(metadata: Metadata): boolean {

@@ -216,7 +216,7 @@ describe("a change", () => {
   });
 
   test.for<ClientOptions>([{ maxValidityMs: 5_000 }, { quorum: 3 }, { restartGuard: "off" }])(
-    "to %o through a tunnel keeps the stored addresses, and can be repeated with their id",
+    "to %o through a tunnel keeps the stored addresses, and can be repeated",
     async (settings) => {
       const stage = createStage();
       await startedClient(stage);
@@ -224,12 +224,35 @@ describe("a change", () => {
       const { to } = await change(stage, stage.client(tunnel));
       expect(to.servers.join(" ")).toBe(OLD);
 
-      expect(await change(stage, stage.client({ ...tunnel, listId: to.id }))).toMatchObject({
-        isNeeded: false,
-      });
+      for (const listId of [undefined, to.id])
+        expect(await change(stage, stage.client({ ...tunnel, listId }))).toMatchObject({ isNeeded: false });
       await stage.wait(stage.client(settings).locker.acquire("job", { waitMs: QUARANTINE_MS }));
     },
   );
+
+  test("through a tunnel keeps the stored addresses although a server is blank", async () => {
+    const stage = createStage();
+    await startedClient(stage);
+    wipe(stage, [1]);
+    await change(stage, stage.client({ maxValidityMs: 5_000, aliases: ABC }));
+    expect(await stampsOn(stage)).toEqual([OLD, OLD, OLD]);
+  });
+
+  test("of a setting and of one server stamps the new address", async () => {
+    const stage = createStage({ n: 4 });
+    await startedClient(stage, { of: ABC });
+    await change(stage, stage.client({ maxValidityMs: 5_000, of: ABD }));
+    expect(await stampsOn(stage)).toEqual([NEW, NEW, OLD, NEW]);
+  });
+
+  test("of names and a setting renames the servers if it is told to", async () => {
+    const stage = createStage();
+    await startedClient(stage);
+    const renamed = stage.client({ maxValidityMs: 5_000, aliases: ABC });
+    await change(stage, renamed);
+    await change(stage, renamed, { rename: true });
+    await stage.wait(renamed.locker.acquire("job", { waitMs: QUARANTINE_MS }));
+  });
 
   test("of names alone renames the servers", async () => {
     const stage = createStage();
