@@ -19,6 +19,8 @@ import { acquireWithMinHold, type MinHold } from "./min-hold.js";
 
 /** Only runs whose holds overlap need different ids. An owner has little room to spare. */
 const RUN_ID_LENGTH = 12;
+/** A callback that ends sooner takes no record, which would add four requests to the nine of a throttle. */
+const BRIEF_JOB_MS = 100;
 
 /**
  * Takes the hold of a callback, which has a record until it is released. Rejects like
@@ -39,8 +41,15 @@ export async function acquireWatchedHold(
     minHoldMs,
   );
 
-  record.keep();
-  return { leases, release: () => Promise.all([release(), record.end()]) };
+  const { system } = internals.core;
+  const timer = system.startTimer("watch", BRIEF_JOB_MS, () => record.keep());
+  return {
+    leases,
+    release() {
+      system.cancelTimer(timer);
+      return Promise.all([release(), record.end()]);
+    },
+  };
 }
 
 export class RunRecord {

@@ -100,9 +100,15 @@ test("a long hold is on every server before the callback starts", async () => {
 test("a long hold around a brief job takes three round trips, and a request to each server in each", async () => {
   const { stage, locker, links } = await setUp();
   for (const link of links) link.setDelay({ toMs: [5, 5], backMs: [5, 5] });
-  const before = links.map(({ calls }) => calls.extend);
+  const before = links.map(({ calls }) => ({ ...calls }));
+  const sent = (kind: "acquire" | "extend"): number[] =>
+    links.map(({ calls }, i) => calls[kind] - (before[i]?.[kind] as number));
   expect(await stage.lasting(locker.tryWithLock("k", { minHoldMs: 60_000 }, noWork))).toBe(30);
-  expect(links.map(({ calls }, i) => calls.extend - (before[i] as number))).toEqual([1, 1, 1]);
+  await stage.time.advance(1_000);
+  expect([sent("acquire"), sent("extend")]).toEqual([
+    [1, 1, 1],
+    [1, 1, 1],
+  ]);
 });
 
 test("a long hold returns to a server that has lost it unnoticed since the last renewal", async () => {
