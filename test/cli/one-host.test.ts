@@ -145,7 +145,7 @@ async function bare(folder: string): Promise<string> {
   cpSync(join(MAIN, "..", ".."), join(target, "dist"), { recursive: true });
   writeFileSync(join(target, "package.json"), '{ "type": "module", "version": "0.0.0" }');
   await linkPackages(target, DEPENDENCIES);
-  return join(target, "dist", "operator", "cli", "main.js");
+  return join(target, "dist", "bin", "main.js");
 }
 
 function linesOf(log: string): readonly string[] {

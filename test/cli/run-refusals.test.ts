@@ -92,7 +92,7 @@ test.concurrent("says what to install when ioredis is missing", async ({ cli, fo
   cpSync(dirname(dirname(MAIN)), join(alone, "dist"), { recursive: true });
   cpSync(join(dirname(dirname(dirname(MAIN))), "package.json"), join(alone, "package.json"));
   await linkPackages(folder, DEPENDENCIES);
-  const main = join(alone, "dist", "operator", "cli", "main.js");
+  const main = join(alone, "dist", "bin", "main.js");
   const run = cli(["run", "--backend", "redis://127.0.0.1:1", "--key", "k", "--", "true"], { main });
   expect(await refusal(run, 64)).toMatch(/this backend needs the package ioredis, .* npm install ioredis/);
   await linkPackages(folder, ["ioredis"]);
