@@ -1,5 +1,5 @@
 /**
- * What the record of a run (`recipes/run-record.ts`) says about the job under a minimum hold. No decision
+ * What the record of a run (`recipes/recorded-run.ts`) says about the job under a minimum hold. No decision
  * about a lock depends on this.
  */
 import type { KeyStatus } from "./key-status.js";

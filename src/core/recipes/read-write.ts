@@ -10,25 +10,23 @@ import {
 } from "../errors/errors.js";
 import { optionNames } from "../errors/validate.js";
 import type { HeldLease } from "../locker/hold/held-lease.js";
-import { runUnder, type RunUnderOptions } from "../locker/hold/run-under.js";
+import { runUnder } from "../locker/hold/run-under.js";
 import type { Lease } from "../locker/lease.js";
-import type { Wait } from "../locker/wait/wait.js";
+import { Wait } from "../locker/wait/wait.js";
 import {
   rejectUnknownLockOptions,
   resolveCallback,
-  withoutWait,
   type CallbackOptions,
   type ResolvedCallback,
 } from "../options/calls.js";
 import { LEASE_PARTS, partsOf } from "../runtime/lease-parts.js";
-import { blocksItself } from "./nesting.js";
-import { Permits } from "./permits.js";
-import { Readers } from "./reader-slot.js";
-import { checkName, optionsAndCallback, skipIfHeld, type RecipeContext, type Tried } from "./recipe.js";
-import { enterCall, heldAround, ReentrantCall } from "./reentrant.js";
+import type { Call, Engine } from "./call.js";
+import { Group, sharing } from "./group.js";
+import { callbackMethods, checkName } from "./methods.js";
+import { Readers } from "./readers.js";
+import { blocksItself, enclosing, followsPlainLocks, isInsidePlain, lenderOf, Scope } from "./scope.js";
 import { joinLeases } from "./several-keys.js";
-import type { Slot } from "./slot.js";
-import { acquireAsWriter } from "./writer.js";
+import { takeAsWriter } from "./writer.js";
 
 /**
  * Options for `withRead` and `withWrite`. They default to the locker's options. The readers of one locker
@@ -142,176 +140,108 @@ const NAMES = {
 const KNOWN = optionNames<ReadWriteOptions>(NAMES);
 const KNOWN_TO_WRITE = optionNames<WriteOptions>({ ...NAMES, reentrant: true });
 
-/** One locker's readers, by lock name. An entry exists only while it has readers. @internal */
-export type ReadersByName = Map<string, Readers>;
+const withReaders = sharing((slots) => new Readers(slots));
 
 /** Throws `INVALID_KEY`. @internal */
-export function createReadWriteLock(
-  context: RecipeContext,
-  name: string,
-  readersByName: ReadersByName,
-): ReadWriteLock {
-  const slots = new Permits(context, { name: checkName(name), unit: "slot", count: SLOTS });
-  context.nesting.followPlainLocks();
+export function createReadWriteLock(engine: Engine, name: string): ReadWriteLock {
+  const slots = new Group(engine, checkName(name), "slot", SLOTS);
+  followsPlainLocks.add(engine);
 
-  function resolve(options: ReadWriteOptions): ResolvedCallback {
-    rejectUnknownLockOptions(options, KNOWN, "the options of a read or write");
-    return resolveCallback(options, context.core.resolved);
-  }
-
-  function resolveWrite(options: WriteOptions): ResolvedWrite {
-    rejectUnknownLockOptions(options, KNOWN_TO_WRITE, "the options of a read or write");
+  function resolve(options: WriteOptions, known: ReadonlySet<string>): ResolvedWrite {
+    rejectUnknownLockOptions(options, known, "the options of a read or write");
     const { reentrant = false, ...rest } = options;
     if (typeof reentrant !== "boolean") throw new InvalidOptionError("reentrant", "true or false", reentrant);
-    return { ...resolve(rest), reentrant };
+    return { ...resolveCallback(rest, engine.core.resolved), reentrant };
   }
 
-  async function withRead<T>(options: ResolvedCallback, callback: ReadCallback<T>): Promise<T> {
-    const readers = readersByName.get(name) ?? new Readers(slots);
-    readersByName.set(name, readers);
-    readers.calls++;
-    try {
-      return await read(slots, readers, options, callback);
-    } finally {
-      if (--readers.calls === 0) readersByName.delete(name);
-    }
-  }
-
+  const reads = callbackMethods<ReadLease, ResolvedWrite>(
+    "Read",
+    (options) => resolve(options, KNOWN),
+    (options, callback) => withReaders(slots, (readers) => read(slots, readers, options, callback)),
+    () => readerDeadlock(slots),
+  );
+  const writes = callbackMethods<WriteLease, ResolvedWrite>(
+    "Write",
+    (options) => resolve(options, KNOWN_TO_WRITE),
+    (options, callback) => write(slots, options, callback),
+    (options) => writerDeadlock(slots, options),
+  );
   return {
-    async withRead<T>(first: ReadWriteOptions | ReadCallback<T>, second?: ReadCallback<T>): Promise<T> {
-      const [options, callback] = optionsAndCallback("withRead", first, second);
-      return withRead(resolve(options), callback);
-    },
-    async tryWithRead<T>(
-      first: ReadWriteOptions | ReadCallback<T>,
-      second?: ReadCallback<T>,
-    ): Promise<Tried<T>> {
-      const [options, callback] = optionsAndCallback("tryWithRead", first, second);
-      const resolved = withoutWait(resolve(options), options, "tryWithRead does not wait, so use withRead");
-      // A try that blocks itself fails, because it would be skipped every time.
-      const deadlock = readerDeadlock(slots);
-      if (deadlock !== undefined) throw deadlock;
-      return skipIfHeld(callback, (start) => withRead(resolved, start));
-    },
-    async withWrite<T>(first: WriteOptions | WriteCallback<T>, second?: WriteCallback<T>): Promise<T> {
-      const [options, callback] = optionsAndCallback<WriteOptions, WriteCallback<T>>(
-        "withWrite",
-        first,
-        second,
-      );
-      return write(slots, resolveWrite(options), callback);
-    },
-    async tryWithWrite<T>(
-      first: WriteOptions | WriteCallback<T>,
-      second?: WriteCallback<T>,
-    ): Promise<Tried<T>> {
-      const [options, callback] = optionsAndCallback<WriteOptions, WriteCallback<T>>(
-        "tryWithWrite",
-        first,
-        second,
-      );
-      const resolved = withoutWait(
-        resolveWrite(options),
-        options,
-        "tryWithWrite does not wait, so use withWrite",
-      );
-      const deadlock = writerDeadlock(slots, resolved);
-      if (deadlock !== undefined) throw deadlock;
-      return skipIfHeld(callback, (start) => write(slots, resolved, start));
-    },
+    withRead: reads.waiting,
+    tryWithRead: reads.trying,
+    withWrite: writes.waiting,
+    tryWithWrite: writes.trying,
   };
 }
 
-function readerDeadlock({ context, name }: Permits): LockHeldError | undefined {
-  return context.nesting.readOrWriteOf(name)?.kind === "write"
-    ? blocksItself(name, "enclosing-call")
-    : undefined;
+function readerDeadlock({ engine, name }: Group): LockHeldError | undefined {
+  return enclosing(engine, "write", name) && blocksItself(name, "enclosing-call");
 }
 
 /** The error of a writer that would wait for a call that encloses it. */
-function writerDeadlock({ context, name }: Permits, { reentrant }: ResolvedWrite): LockHeldError | undefined {
-  if (context.nesting.readOrWriteOf(name) !== undefined) return blocksItself(name, "enclosing-call");
-  const isBlocked =
-    heldAround(context, name) === undefined ? context.nesting.isInsidePlain(name) : !reentrant;
+function writerDeadlock({ engine, name }: Group, { reentrant }: ResolvedWrite): LockHeldError | undefined {
+  if (enclosing(engine, "write", name) ?? enclosing(engine, "read", name))
+    return blocksItself(name, "enclosing-call");
+  const isBlocked = lenderOf(engine, name) === undefined ? isInsidePlain(engine, name) : !reentrant;
   return isBlocked ? blocksItself(name, "enclosing-exclusive-call") : undefined;
 }
 
 async function read<T>(
-  slots: Permits,
+  slots: Group,
   readers: Readers,
   options: ResolvedCallback,
   callback: ReadCallback<T>,
 ): Promise<T> {
-  const { context, name } = slots;
-  let slot!: Slot;
-  const outer = context.nesting.readOrWriteOf(name);
-  await context.runCall(name, options, async (wait) => {
+  const { engine, name } = slots;
+  const scope = new Scope(engine, "read");
+  const lease = await engine.runCall(name, options, async (call) => {
     const deadlock = readerDeadlock(slots);
     if (deadlock !== undefined) throw deadlock;
     // A nested read shares the outer read's slot. If it queued behind a writer that is waiting for the outer
     // read, all three would deadlock.
-    const mayShare = outer?.kind === "read" && outer.slot.isInUse;
-    slot = mayShare ? outer.slot.join() : await slots.underOwnName(wait, readers.enter(options, wait));
-    return slot.lease;
+    const outer = enclosing(engine, "read", name);
+    if (outer?.has(name) === true) scope.share(outer, name);
+    else
+      await readers.enter(call, scope).catch((error: unknown) => {
+        // A reader may be aborted in the very moment in which another one lets it in.
+        if (scope.leases.size > 0) void scope.leave();
+        slots.restate(call, error);
+      });
+    return scope.leaseOf(name);
   });
-
-  const how: RunUnderOptions = {
-    key: name,
-    timeoutMs: options.callbackTimeoutMs,
-    release: () => slot.leave(),
-    around: (work) => context.nesting.run({ kind: "read", keys: [name], slot }, work),
-  };
-  return runUnder(slot.lease, how, (held) => callback(leaseAs(name, held)));
+  return runUnder(lease, scope.optionsFor(name, options), (held) => callback(leaseAs(name, held)));
 }
 
-async function write<T>(slots: Permits, options: ResolvedWrite, callback: WriteCallback<T>): Promise<T> {
-  const { context, name } = slots;
-  const { call, leases } = await enterAsWriter(slots, options);
-  const plain = call.leaseOf(name);
-  const slotLeases = leases.filter((lease) => lease !== plain);
-  const all = joinLeases([plain, ...slotLeases]);
-
-  // Losing any lock loses the write lock, but events and metrics only follow the reported lease.
-  const [reported] = leases;
-  joinLeases(slotLeases).signal.addEventListener("abort", ({ target }) => {
-    reported?.lose(((target as AbortSignal).reason as LeaseLostError).reason as LossReason);
-  });
-
-  const how: RunUnderOptions = {
-    key: name,
-    timeoutMs: options.callbackTimeoutMs,
-    release: () => Promise.all([...slotLeases.map((lease) => lease.releaseInBatch()), call.leave()]),
-    around: (work) => call.run(() => context.nesting.run({ kind: "write", keys: [name] }, work)),
-  };
-  return runUnder(all, how, (held) => callback(Object.assign(leaseAs(name, held), { token: plain.token })));
-}
-
-/**
- * `call` has the plain lock, and lends it to reentrant calls. `leases` are those that the writer has acquired
- * itself, beginning with the one that events and metrics follow.
- */
-async function enterAsWriter(
-  slots: Permits,
-  options: ResolvedWrite,
-): Promise<{ readonly call: ReentrantCall; readonly leases: readonly HeldLease[] }> {
-  const { context, name } = slots;
+async function write<T>(slots: Group, options: ResolvedWrite, callback: WriteCallback<T>): Promise<T> {
+  const { engine, name } = slots;
+  const [scope, wait] = [new Scope(engine, "write"), new Wait(engine.core, options.waitMs)];
   const deadlock = writerDeadlock(slots, options);
-  const borrows = deadlock === undefined && heldAround(context, name) !== undefined;
-  const call = borrows ? await enterCall(context, [name], options) : new ReentrantCall(context, options);
+  const borrows = deadlock === undefined && lenderOf(engine, name) !== undefined;
+  if (borrows) await scope.enter([name], options, wait);
 
   let leases: readonly HeldLease[] = [];
-  const take = async (wait: Wait): Promise<HeldLease> => {
+  const take = async (call: Call): Promise<HeldLease> => {
     if (deadlock !== undefined) throw deadlock;
-    leases = await acquireAsWriter(slots, options, { wait, borrowed: borrows });
+    leases = await takeAsWriter(call, slots, borrows).catch((error: unknown) => slots.restate(call, error));
     return Object.assign(leases[0] as HeldLease, { key: name });
   };
-  try {
-    const reported = await context.runCall(name, options, take, call.wait);
-    return { call: borrows ? call : call.adopt(reported), leases };
-  } catch (error) {
-    void call.leave();
+  const reported = await engine.runCall(name, options, take, wait).catch((error: unknown) => {
+    void scope.leave();
     throw error;
-  }
+  });
+  const plain = (borrows ? scope : scope.adopt(reported)).leaseOf(name);
+  const slotLeases = joinLeases(leases.filter((lease) => lease !== plain));
+
+  // Losing any lock loses the write lock, but events and metrics only follow the reported lease.
+  slotLeases.signal.addEventListener("abort", () => {
+    reported.lose((slotLeases.signal.reason as LeaseLostError).reason as LossReason);
+  });
+  const release = (): Promise<unknown> => Promise.all([slotLeases.releaseInBatch(), scope.leave()]);
+  return runUnder(
+    joinLeases([plain, ...slotLeases.leases]),
+    { ...scope.optionsFor(name, options), release },
+    (held) => callback(Object.assign(leaseAs(name, held), { token: plain.token })),
+  );
 }
 
 /** The part of a lease that a callback sees, under the name that the caller used. */

@@ -1,0 +1,203 @@
+/**
+ * The calls that enclose the current one, found through `AsyncLocalStorage`. A reentrant call borrows their
+ * leases, and a call that would wait for one of them fails at once.
+ */
+import { AsyncLocalStorage } from "node:async_hooks";
+import { formatValue, LockHeldError } from "../errors/errors.js";
+import { isInsideCallback, type ScopeOptions } from "../locker/hold/callback-scope.js";
+import type { HeldLease } from "../locker/hold/held-lease.js";
+import type { RunUnderOptions } from "../locker/hold/run-under.js";
+import { either, throwIfInterrupted } from "../locker/time/interruption.js";
+import { LocalQueue } from "../locker/wait/local-queue.js";
+import type { Wait } from "../locker/wait/wait.js";
+import { awaitNextTry } from "../locker/wait/with-retries.js";
+import type { ResolvedAcquire, ResolvedCallback } from "../options/calls.js";
+import { isRecordKey } from "../protocol/job-state.js";
+import type { Engine } from "./call.js";
+
+/** The innermost comes first. All lockers share it, because each storage slows down every promise. */
+const around = new AsyncLocalStorage<readonly Scope[]>();
+
+/** A write lends its plain lock, as a reentrant call does. */
+type Kind = "plain" | "reentrant" | "read" | "write";
+
+/** The leases of one call, which inner calls may share. The last user to leave gives them back. */
+export class Scope {
+  readonly #engine: Engine;
+  readonly kind: Kind;
+  /** Its own leases and those that it borrows, by the names that its caller used. */
+  readonly leases: Map<string, HeldLease> = new Map();
+  /** A timer that the callback has started inherits the scope, and may outlive it. */
+  isRunning = false;
+  readonly #cleanups: (() => unknown)[] = [];
+  #users = 1;
+  /** Inner calls that borrow the same key take turns, or `Promise.all` would run them without exclusion. */
+  #borrowers: LocalQueue | undefined;
+
+  constructor(engine: Engine, kind: Kind) {
+    this.#engine = engine;
+    this.kind = kind;
+  }
+
+  /** The innermost enclosing scope of this locker that matches. */
+  static find(engine: Engine, matches: (scope: Scope) => boolean): Scope | undefined {
+    return around.getStore()?.find((scope) => scope.#engine === engine && matches(scope));
+  }
+
+  /** True while this scope has a valid lease on the key. */
+  has(key: string): boolean {
+    return this.#users > 0 && (this.leases.get(key)?.remainingMs ?? 0) > 0;
+  }
+
+  leaseOf(key: string): HeldLease {
+    return this.leases.get(key) as HeldLease;
+  }
+
+  /** Makes the lease this scope's own, to share and to release. */
+  adopt(lease: HeldLease, key: string = lease.key): this {
+    this.leases.set(key, lease);
+    this.#cleanups.push(() => lease.releaseInBatch());
+    return this;
+  }
+
+  /** Keeps the lender's lease until this scope ends. */
+  share(lender: Scope, key: string): void {
+    lender.#users++;
+    this.leases.set(key, lender.leaseOf(key));
+    this.#cleanups.push(() => lender.leave());
+  }
+
+  leave(): Promise<unknown> {
+    return Promise.all(--this.#users === 0 ? this.#cleanups.map((cleanup) => cleanup()) : []);
+  }
+
+  /** For `runUnder`. */
+  optionsFor(key: string, { callbackTimeoutMs }: ResolvedCallback): RunUnderOptions {
+    return {
+      key,
+      timeoutMs: callbackTimeoutMs,
+      release: () => this.leave(),
+      around: (work) => this.run(work),
+    };
+  }
+
+  /** Runs the callback so that the calls inside of it find this scope. */
+  async run<T>(work: () => Promise<T>): Promise<T> {
+    // A timer that reschedules itself would otherwise leak the scopes of finished calls.
+    const living = (around.getStore() ?? []).filter((each) =>
+      lends(each) ? each.#users > 0 : each.isRunning,
+    );
+    this.isRunning = true;
+    const result = await around.run([this, ...living], work).finally(() => (this.isRunning = false));
+
+    // An event listener inherits the callback's async context, so it borrows the lease and runs beside the
+    // callback. Both have the same token, so no guard notices. A callback that throws gets no warning, since
+    // `Promise.all` rejects before its other calls end.
+    const [key] = this.#borrowers?.keys.keys() ?? [];
+    if (key === undefined) return result;
+    const message =
+      `the callback of ${formatValue(key)} returned before a reentrant call that shares its lock, so the two did not exclude ` +
+      "each other. Await that call, or remove its reentrant option so that it waits for its turn";
+    this.#engine.core.reporter.warnOnce({ code: "UNAWAITED_WORK", message, key });
+    return result;
+  }
+
+  /**
+   * Borrows the keys that enclosing calls hold, and acquires the rest. Rejects as `Locker.acquire` does, and
+   * has then left.
+   */
+  async enter(keys: readonly string[], options: ResolvedAcquire, wait: Wait): Promise<this> {
+    // A fixed order keeps borrowers from deadlocking.
+    const lenders = new Map([...keys].sort().map((key) => [key, lenderOf(this.#engine, key)]));
+    // This must happen before the first `await`, during which a lender could finish and release its lock.
+    for (const [key, lender] of lenders) if (lender !== undefined) this.share(lender, key);
+    try {
+      for (const [key, lender] of lenders)
+        if (lender !== undefined) await this.#awaitTurn(lender, { name: key, options, wait });
+      const rest = keys.filter((key) => !this.has(key));
+      if (rest.length > 0)
+        for (const lease of await this.#engine.acquire(rest, options, wait)) this.adopt(lease);
+      // A borrowed lease may have been lost during that wait.
+      for (const lease of this.leases.values()) lease.assertHeld();
+      return this;
+    } catch (error) {
+      void this.leave();
+      throw error;
+    }
+  }
+
+  async #awaitTurn(
+    lender: Scope,
+    call: { name: string; options: ResolvedAcquire; wait: Wait },
+  ): Promise<void> {
+    const [{ core }, { name: key, options, wait }] = [this.#engine, call];
+    const place = (lender.#borrowers ??= new LocalQueue(core.system)).enter(key);
+    this.#cleanups.push(() => place.leave());
+    let hasTurn = await place.turn(wait.leftMs(), either(core.closing, options.signal));
+    while (!hasTurn && this.has(key) && (await awaitNextTry(core, call))) hasTurn = place.isFirst();
+    // Suppose the lease was lost, and the sibling is waiting for the key too. Nobody may have it then, so
+    // only the servers can tell. `LOCK_HELD` would make a try skip work that nobody does.
+    if (hasTurn || !this.has(key)) return;
+
+    throwIfInterrupted(core.closing, key, options.signal);
+    const tries = { key, attempts: 0, waitedMs: wait.waitedMs(), votes: [] };
+    core.reporter.emit("acquireFailed", () => ({ reason: "held", ...tries }));
+    throw new LockHeldError(tries, { kind: "sibling-call" });
+  }
+}
+
+function lends({ kind }: Scope): boolean {
+  return kind === "reentrant" || kind === "write";
+}
+
+/** The innermost enclosing call that can lend the key. */
+export function lenderOf(engine: Engine, key: string): Scope | undefined {
+  return Scope.find(engine, (scope) => lends(scope) && scope.has(key));
+}
+
+/** The innermost call of this kind on the name whose callback encloses the current code. */
+export function enclosing(engine: Engine, kind: Kind, name: string): Scope | undefined {
+  return Scope.find(engine, (scope) => scope.kind === kind && scope.isRunning && scope.leases.has(name));
+}
+
+export function blocksItself(
+  key: string,
+  kind: "enclosing-call" | "enclosing-exclusive-call",
+): LockHeldError {
+  return new LockHeldError({ key, attempts: 0 }, { kind });
+}
+
+/** Throws `LOCK_HELD` if the current call is inside the write lock of any of these keys. */
+export function rejectInsideWriter(engine: Engine, keys: readonly string[]): void {
+  const name = keys.find((key) => enclosing(engine, "write", key) !== undefined);
+  if (name !== undefined) throw blocksItself(name, "enclosing-exclusive-call");
+}
+
+/** Following plain locks slows down every promise, so a locker only starts with its first read/write lock. */
+export const followsPlainLocks: WeakSet<Engine> = new WeakSet();
+/** The keys of the last callback that began before that. */
+const unfollowedBy = new WeakMap<Engine, readonly string[]>();
+
+/** For the callback of a plain lock or a leader. */
+export function aroundPlain(engine: Engine, leases: readonly HeldLease[]): ScopeOptions["around"] {
+  const follows = followsPlainLocks.has(engine);
+  unfollowedBy.set(
+    engine,
+    follows ? (unfollowedBy.get(engine) ?? []).filter(engine.holds) : leases.map(({ key }) => key),
+  );
+  if (!follows) return undefined;
+  const scope = new Scope(engine, "plain");
+  for (const lease of leases) scope.leases.set(lease.key, lease);
+  return (work) => scope.run(work);
+}
+
+/** True if the current call is inside a callback that holds the plain lock of this name. */
+export function isInsidePlain(engine: Engine, name: string): boolean {
+  if (enclosing(engine, "plain", name)?.has(name) === true) return true;
+  // As in `withLock(name, () => locker.readWriteLock(name).withWrite(…))`, the first time that it runs. The
+  // stack doesn't tell whose callback we are in, so a writer that may be in another key's just waits.
+  const unfollowed = unfollowedBy.get(engine) ?? [];
+  if (!unfollowed.includes(name) || Scope.find(engine, () => true) !== undefined) return false;
+  const held = [...engine.heldKeys()].filter((key) => !isRecordKey(key));
+  return held.includes(name) && held.every((key) => unfollowed.includes(key)) && isInsideCallback();
+}

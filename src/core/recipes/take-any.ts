@@ -1,0 +1,177 @@
+/**
+ * Acquires any one lock of a group:
+ *
+ * 1. Guess. Most of the time, the permit that this locker had last is free.
+ * 2. Read all permits, and try one that is free. If another host has been quicker, read again.
+ * 3. Wait in this locker's line (`line.ts`), and repeat step 2 when the wait is over. The gate's holder may
+ *    be dead or slow, so a permit can be free although callers are queuing.
+ *
+ * So a refusal may rest on a read, but a permit only ever rests on its lock. A caller tries one permit at a
+ * time. If callers took several and released the spare ones, they would reject each other although enough
+ * permits are free.
+ *
+ * The callers of a locker share their reads and tries. So a burst of any size costs a few reads, and one try
+ * for each permit.
+ */
+import { LockHeldError } from "../errors/errors.js";
+import type { HeldLease } from "../locker/hold/held-lease.js";
+import { grantedAt } from "../locker/query/holders.js";
+import { isLock, type SeenLock } from "../locker/query/read-locks.js";
+import { sleep } from "../locker/time/interruption.js";
+import { TICK_MS } from "../locker/time/listening.js";
+import { LocalQueue } from "../locker/wait/local-queue.js";
+import { labelOf, processOf } from "../protocol/owner.js";
+import { mayPass, type Call } from "./call.js";
+import { withFullTtl } from "./full-ttl.js";
+import { sharing, type Group } from "./group.js";
+import { Line } from "./line.js";
+
+/**
+ * The requests of further lines would only queue in this locker, and 10,000 would keep it busy for seconds.
+ */
+const MAX_LINES = 128;
+
+/** What one read has shown. */
+interface Findings {
+  /** The keys that are worth a try, the most promising first. */
+  readonly open: readonly string[];
+  /** Describes the lock that expires first, if there is one. */
+  readonly refusal: LockHeldError | undefined;
+  /** The open keys whose try by another caller has shown nothing. */
+  undecided?: Promise<readonly string[]>;
+}
+
+const withSeekers = sharing((group) => new Seekers(group));
+
+/** Rejects as `Locker.acquire` does. */
+export function takeAny(call: Call, group: Group): Promise<HeldLease> {
+  return withFullTtl(call, () => withSeekers(group, (seekers) => seekers.take(call)));
+}
+
+/** The callers of one locker that want a lock of the same group. */
+class Seekers {
+  readonly #group: Group;
+  #reading: Promise<Findings> | undefined;
+  /** The tries in flight. Each resolves to true if it has shown that somebody has its key. */
+  readonly #tries = new Map<string, Promise<boolean>>();
+  readonly #lines = new Map<string | symbol, Line>();
+  /** The callers beyond {@link MAX_LINES}. */
+  readonly #crowd: LocalQueue;
+  #onVacancy: (() => void) | undefined;
+
+  constructor(group: Group) {
+    this.#group = group;
+    this.#crowd = new LocalQueue(group.engine.core.system);
+  }
+
+  async take(call: Call): Promise<HeldLease> {
+    call.throwIfInterrupted();
+    if (call.wait.limitMs === 0) return this.#search(call, this.#group.notHeldHere());
+    try {
+      // A line would notice a free permit, and its callers come first.
+      if (this.#lines.size === 0) return await this.#search(call, this.#group.notHeldHere());
+    } catch (error) {
+      if (!mayPass(error)) throw error;
+      // The first calls of a burst may have timed out while the others kept this process from its sockets.
+      if (!(error instanceof LockHeldError)) await sleep(call.engine.core.system, TICK_MS, call.interruption);
+    }
+    return (await this.#waitInLine(call)) ?? this.#search(call, []);
+  }
+
+  /** Steps 1 and 2. */
+  async #search(call: Call, guesses: readonly string[]): Promise<HeldLease> {
+    // A read can't show that a free permit is reserved for a waiter, so none is tried twice.
+    const tried = new Set<string>();
+    const isUntried = (key: string): boolean => !tried.has(key);
+    const isGood = (key: string): boolean =>
+      !this.#tries.has(key) && isUntried(key) && call.pauseMs(key) === 0;
+    // That read may show a permit that was released before this caller came.
+    const earlier = this.#reading;
+    let refusal: LockHeldError | undefined;
+
+    for (let key = guesses.find(isGood); ;) {
+      try {
+        if (key !== undefined) return await this.#try(call, key, tried);
+      } catch (error) {
+        // If backends fail, the other permits would not be granted either.
+        if (!(error instanceof LockHeldError)) throw error;
+        refusal = error;
+      }
+
+      call.checkTime();
+      const found = await call.inTime(this.#read(earlier));
+      if (found.open.length > 0) call.checkTime();
+      key = found.open.find(isGood);
+      if (key !== undefined) continue;
+
+      // Other callers are trying the rest. If they meet an outage, this caller must not report a refusal.
+      const undecided = await call.inTime((found.undecided ??= this.#leftUndecided(found.open)));
+      key = undecided.find(isGood) ?? undecided.find(isUntried);
+      if (key === undefined) throw found.refusal ?? refusal ?? new LockHeldError({ key: call.name });
+    }
+  }
+
+  #try(call: Call, key: string, tried: Set<string>): Promise<HeldLease> {
+    tried.add(key);
+    const taking = this.#group.ask(key, call.waiting(0).take(key, "permitTry"));
+    const forget = (): boolean => this.#tries.get(key) === isTaken && this.#tries.delete(key);
+    const isTaken: Promise<boolean> = taking.finally(forget).then(
+      () => true,
+      (error: unknown) => error instanceof LockHeldError,
+    );
+    this.#tries.set(key, isTaken);
+    return taking;
+  }
+
+  async #leftUndecided(open: readonly string[]): Promise<readonly string[]> {
+    const areTaken = await Promise.all(open.map(async (key) => this.#tries.get(key)));
+    return open.filter((_, i) => areTaken[i] === false);
+  }
+
+  /** Only one read is in flight. Rejects with `CLOSED`. */
+  async #read(earlier: Promise<unknown> | undefined): Promise<Findings> {
+    await earlier;
+    return (this.#reading ??= this.#group.read().then((seen) => {
+      this.#reading = undefined;
+      const [lock] = [...seen.values()].filter(isLock).sort((a, b) => a.remainingMs - b.remainingMs);
+      const open = this.#group.byChance().filter((key) => !isLock(seen.get(key)));
+      return { open, refusal: lock && refusalFrom(this.#group, lock) };
+    }));
+  }
+
+  /** Step 3. Resolves to undefined at the end of the wait. */
+  async #waitInLine(call: Call): Promise<HeldLease | undefined> {
+    // Callers share a line if they would send the same request, so that a grant suits any of them. Without
+    // wait queues there are no tickets to share, and it is each newcomer's requests that find a released
+    // permit.
+    const { ttlMs, keepAlive, ownerSuffix } = call.options;
+    const polls = call.engine.core.servers.areEnough((each) => each.lacksWaitQueue);
+    const terms = polls ? Symbol() : `${ttlMs} ${keepAlive} ${ownerSuffix}`;
+
+    if (!this.#lines.has(terms) && this.#lines.size >= MAX_LINES) {
+      const place = this.#crowd.enter(call.name);
+      if ((await place.turn(call.wait.leftMs(), call.interruption)) && this.#lines.size >= MAX_LINES)
+        await call.whileWaiting(new Promise<void>((resolve) => (this.#onVacancy = resolve)));
+      place.leave();
+    }
+    if (!call.isWaiting || call.interruption.interrupted()) return undefined;
+
+    const onEmpty = (): void => {
+      this.#lines.delete(terms);
+      this.#onVacancy?.();
+    };
+    const line = this.#lines.get(terms) ?? new Line(this.#group, onEmpty);
+    this.#lines.set(terms, line);
+    return line.wait(call);
+  }
+}
+
+function refusalFrom({ name, engine }: Group, lock: SeenLock): LockHeldError {
+  const label = lock.isCertain ? labelOf(lock.owner) : undefined;
+  const process = processOf(lock.owner);
+  const heldSince = grantedAt(lock.fence, engine.core.system.wallMs());
+  return new LockHeldError(
+    { key: name, votes: lock.votes(), retryAfterMs: lock.remainingMs },
+    { kind: "another-owner", holder: label === undefined ? undefined : { label, process, heldSince } },
+  );
+}
