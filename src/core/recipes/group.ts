@@ -6,6 +6,7 @@
 import { AbortedError, LockHeldError } from "../errors/errors.js";
 import { isLock, readLocks, type SeenKey } from "../locker/query/read-locks.js";
 import { isWriter } from "../protocol/owner.js";
+import { instant, type Instant } from "../protocol/time.js";
 import { trustedTtlMs } from "../protocol/validity.js";
 import type { Call, Engine } from "./call.js";
 
@@ -23,6 +24,8 @@ export class Group {
   readonly unit: Unit;
   readonly gate: string;
   readonly keys: readonly string[];
+  /** A caller has just had to wait, so until then the next one joins the line without a search. */
+  fullUntil: Instant = instant(-Infinity);
   /**
    * The keys, from the most to the least likely to be free. They start in random order, so that hosts don't
    * collide. A key moves to the back when it is asked for or seen held, and to the front when it is won.

@@ -4,13 +4,14 @@
  * The line queues for a few permits per caller, and its first caller gets whichever is granted. Its requests
  * belong to no caller, and last until it is empty. Different lines pick different permits, so they are served
  * in parallel. A line that doesn't move asks for the gate, whose holder queues for all permits. So nobody
- * starves behind a few long callbacks.
+ * starves behind a few long callbacks. The line of a small semaphore needs no gate for that.
  */
 import type { HeldLease } from "../locker/hold/held-lease.js";
 import { either, NEVER, sleep, within } from "../locker/time/interruption.js";
 import type { Acquired } from "../locker/vote/outcome.js";
 import { awaitBriefly } from "../locker/vote/release.js";
 import { LIMITS } from "../options/limits.js";
+import { after } from "../protocol/time.js";
 import { outsideCaller } from "../runtime/async-context.js";
 import { MAX_GRACE_MS } from "../tuning/constants.js";
 import { mayPass, type Call } from "./call.js";
@@ -18,7 +19,12 @@ import { forGate, type Group } from "./group.js";
 
 /** How many permits a line queues for per caller. A reader only joins a line once it has the gate. */
 const QUEUES = { permit: 4, slot: Infinity };
-/** How long a line must stand still before it asks for the gate. */
+/**
+ * In a small semaphore, that would put every host into every queue. A spare ticket costs almost as much as a
+ * handover, and so does the gate. With only one ticket per caller, permits would stand idle.
+ */
+const SMALL = { permits: 8, queues: 2 };
+/** How long a line must stand still before it asks for all permits. */
 const STUCK_MS = 50;
 /** How long a quorum takes to wake the line and grant its request. */
 const ANSWER_ROUND_TRIPS = 3;
@@ -27,6 +33,8 @@ type Result = { readonly acquired: Acquired } | { readonly error: unknown };
 
 export class Line {
   readonly #group: Group;
+  readonly #isSmall: boolean;
+  readonly #queues: number;
   readonly #onEmpty: () => void;
   readonly #waiters = new Map<Call, (result: Result) => void>();
   readonly #requests = new Map<string, Promise<void>>();
@@ -37,8 +45,10 @@ export class Line {
   /** The gate and the requests that end with the standstill. Never rejects. */
   #gateTurn: Promise<unknown> | undefined;
 
-  constructor(group: Group, onEmpty: () => void) {
+  constructor(group: Group, hasTickets: boolean, onEmpty: () => void) {
     this.#group = group;
+    this.#isSmall = hasTickets && group.keys.length <= SMALL.permits;
+    this.#queues = this.#isSmall ? SMALL.queues : QUEUES[group.unit];
     this.#onEmpty = onEmpty;
   }
 
@@ -57,7 +67,7 @@ export class Line {
     });
     outsideCaller(() => {
       this.#requestMore();
-      if (this.#waiters.size === 1) void this.#useGateWhenStuck();
+      if (this.#waiters.size === 1) void this.#widenWhenStuck();
     });
 
     // A very short wait would be over before the requests that are on their way have been answered.
@@ -90,8 +100,8 @@ export class Line {
   }
 
   #requestMore(): void {
-    const { unit, keys } = this.#group;
-    const lacking = Math.min(QUEUES[unit] * this.#waiters.size, keys.length) - this.#requests.size;
+    const lacking =
+      Math.min(this.#queues * this.#waiters.size, this.#group.keys.length) - this.#requests.size;
     if (lacking > 0) for (const key of this.#others().slice(0, lacking)) void this.#request(key);
   }
 
@@ -107,6 +117,8 @@ export class Line {
       const acquired = await this.#group.ask(key, engine.win(key, options, wait));
       const [first] = this.#waiters.keys();
       wasGranted = true;
+      if (this.#isSmall && acquired.attempts > 1)
+        this.#group.fullUntil = after(engine.core.system.now(), STUCK_MS);
       if (first === undefined) await engine.hold(acquired, options).release();
       else this.#serve(first, { acquired });
     });
@@ -124,18 +136,19 @@ export class Line {
     this.#requestMore();
   }
 
-  async #useGateWhenStuck(): Promise<void> {
-    const { engine, unit, keys } = this.#group;
-    while (this.#waiters.size > 0 && keys.length > QUEUES[unit]) {
+  async #widenWhenStuck(): Promise<void> {
+    const { engine, keys } = this.#group;
+    while (this.#waiters.size > 0 && keys.length > this.#queues) {
       const { signal } = (this.#standstill = new AbortController());
       const moved = either(NEVER, signal);
       await sleep(engine.core.system, STUCK_MS, moved);
 
       await (this.#gateTurn = this.#run(signal, undefined, async (step) => {
-        const gate = await forGate(step).take(this.#group.gate);
-        const requests = this.#others().map((key) => this.#request(key, signal));
+        const gate = this.#isSmall ? undefined : await forGate(step).take(this.#group.gate);
+        const requests = this.#others().map((key) => this.#request(key, gate && signal));
         await sleep(engine.core.system, LIMITS.maxWaitMs, moved);
-        await awaitBriefly(engine.core, step.options.ttlMs, Promise.all([gate.release(), ...requests]));
+        if (gate !== undefined)
+          await awaitBriefly(engine.core, step.options.ttlMs, Promise.all([gate.release(), ...requests]));
       }));
     }
   }

@@ -69,7 +69,8 @@ class Seekers {
     if (call.wait.limitMs === 0) return this.#search(call, this.#group.notHeldHere());
     try {
       // A line would notice a free permit, and its callers come first.
-      if (this.#lines.size === 0) return await this.#search(call, this.#group.notHeldHere());
+      if (this.#lines.size === 0 && call.engine.core.system.now() >= this.#group.fullUntil)
+        return await this.#search(call, this.#group.notHeldHere());
     } catch (error) {
       if (!mayPass(error)) throw error;
       // The first calls of a burst may have timed out while the others kept this process from its sockets.
@@ -160,7 +161,7 @@ class Seekers {
       this.#lines.delete(terms);
       this.#onVacancy?.();
     };
-    const line = this.#lines.get(terms) ?? new Line(this.#group, onEmpty);
+    const line = this.#lines.get(terms) ?? new Line(this.#group, !polls, onEmpty);
     this.#lines.set(terms, line);
     return line.wait(call);
   }
