@@ -138,8 +138,7 @@ export class Call {
 
   /** True if every quorum has a backend that is failing, or whose reply is overdue. */
   #areServersSilent(): boolean {
-    const { servers, system } = this.engine.core;
-    return !servers.areEnough((each) => !each.isFailing && each.answersForMs(system.now()) > 0);
+    return !this.engine.core.servers.isQuorumAnswering();
   }
 }
 

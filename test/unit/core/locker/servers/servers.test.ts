@@ -121,11 +121,11 @@ test("a backend that replies isn't called unresponsive because this process has 
   const codes = new Set<string>();
   const never = (): Promise<never> => new Promise(() => undefined);
   for (let i = 0; i < 20_000; i++)
-    endpoint?.call(
-      never,
-      () => undefined,
-      ({ code }) => codes.add(code),
-    );
+    endpoint?.send({
+      kind: "write",
+      send: never,
+      onAnswer: ({ code }) => codes.add(code),
+    });
 
   await stage.time.advance(1);
   expect([...codes]).toEqual(["BACKEND_NOT_SENT"]);

@@ -1,0 +1,204 @@
+/**
+ * One request to several backends. Acquires, extensions, releases and surveys all have this shape:
+ *
+ * ```ts
+ * const round = new Round(core, plan);
+ * for (const endpoint of endpoints) round.ask(endpoint);
+ * await round.until((now) => (isDecided(round.answers) ? DECIDED : patienceMs(now)));
+ * ```
+ *
+ * A round has the one timer of its operation, and three rules:
+ *
+ * 1. **Only that timer finds a reply late.** After a stall of this process, replies may just be unread.
+ * 2. **A backend that misses the time limit has timed out,** even if the others have long decided. Running
+ *    out of patience sooner blames nobody.
+ * 3. **The process lives until every backend has answered or timed out.** If it exited once A and B had
+ *    released a lock, a slower C would keep that lock for a whole TTL.
+ *
+ * Other tasks may run before the waiting function resumes: more answers can arrive, the call can be aborted,
+ * and the process can be paused. So decide by the state after the `await`.
+ */
+import type { BackendError, VoteReport } from "../../errors/errors.js";
+import { after, elapsedMs, type Instant } from "../../protocol/time.js";
+import { outsideCaller } from "../../runtime/async-context.js";
+import type { AcquireReply, BackendSession, ExtendReply, Requester } from "../../store/backend.js";
+import type { Answer, Endpoint, EndpointRequest } from "./endpoint.js";
+import { add, has, NO_ENDPOINTS, remove, type EndpointSet } from "./endpoint-set.js";
+import { voteReport } from "./vote-report.js";
+import type { WithLifecycle, WithSettings, WithSystem } from "../parts.js";
+import { Deadline, READ_MS } from "../time/deadline.js";
+
+export type RoundParts = WithSystem &
+  WithSettings &
+  WithLifecycle & { readonly endpoints: readonly Endpoint[] };
+
+/** In place of a time to wait: no further answer is needed. */
+export const DECIDED: number = -Infinity;
+
+export interface Plan<Reply>
+  extends
+    Pick<EndpointRequest<Reply>, "kind" | "isIndispensable" | "onLost">,
+    Pick<Requester, "isUrgent" | "outlivesHolder"> {
+  readonly limitMs: number;
+  send(session: BackendSession, endpoint: Endpoint, round: Round<Reply>): Promise<Reply>;
+  /** Sees every answer, however late. Returns the one to record. */
+  onAnswer?(answer: Answer<Reply>, endpoint: Endpoint, now: Instant): Answer<Reply>;
+  /** True if requests that are still queued in this process should be dropped. */
+  isObsolete?(): boolean;
+}
+
+export class Round<Reply> implements Requester, EndpointRequest<Reply> {
+  readonly kind: Plan<Reply>["kind"];
+  readonly isIndispensable: boolean | undefined;
+  readonly isUrgent: boolean | undefined;
+  readonly outlivesHolder: boolean | undefined;
+  /** The time just before the first request. */
+  readonly sentAt: Instant;
+  /** By endpoint. */
+  readonly answers: (Answer<Reply> | undefined)[] = [];
+  asked: EndpointSet = NO_ENDPOINTS;
+  /** The endpoints that were asked, and have neither answered nor timed out. */
+  pending: EndpointSet = NO_ENDPOINTS;
+  hasTimedOut = false;
+  readonly #core: RoundParts;
+  readonly #plan: Plan<Reply>;
+  readonly #tookMs: number[] = [];
+  #step: ((now: Instant) => number) | undefined;
+  #resume: (() => void) | undefined;
+  #timer: Deadline | undefined;
+  #timerAt = Infinity;
+  #stopListening: (() => void) | undefined;
+
+  constructor(core: RoundParts, plan: Plan<Reply>, sentAt: Instant = core.system.now()) {
+    this.kind = plan.kind;
+    this.isIndispensable = plan.isIndispensable;
+    this.isUrgent = plan.isUrgent;
+    this.outlivesHolder = plan.outlivesHolder;
+    this.sentAt = sentAt;
+    this.#core = core;
+    this.#plan = plan;
+  }
+
+  ask(endpoint: Endpoint, now: Instant = this.sentAt): void {
+    this.asked = add(this.asked, endpoint.index);
+    this.pending = add(this.pending, endpoint.index);
+    endpoint.send(this, now);
+  }
+
+  /**
+   * Calls `step` now, after each answer, and whenever the time that it has returned is up. Resolves when it
+   * returns {@link DECIDED} or has no time left, or at the time limit. Call this or `wake` after asking.
+   */
+  until(step: (now: Instant) => number): Promise<void> {
+    return new Promise((resolve) => {
+      this.#step = step;
+      this.#resume = resolve;
+      this.wake();
+    });
+  }
+
+  /** Calls `step`, because something else than an answer has changed. */
+  wake(): void {
+    this.#advance(this.#core.system.now(), false);
+  }
+
+  /** The time until all pending replies are overdue. */
+  overdueInMs(now: Instant, allowsForDial = false): number {
+    let ms = 0;
+    for (const { index, pace } of this.#core.endpoints)
+      if (has(this.pending, index)) ms = Math.max(ms, pace.overdueInMs(now, allowsForDial));
+    return ms;
+  }
+
+  /** The answers so far, as errors and events show them. */
+  votes(this: Round<AcquireReply> | Round<ExtendReply>): readonly VoteReport[] {
+    const waitedMs = elapsedMs(this.sentAt, this.#core.system.now());
+    return this.#core.endpoints.map((endpoint) => {
+      const { index, backend } = endpoint;
+      if (!has(this.asked, index)) return { backend: backend.name, vote: "not-asked", elapsedMs: waitedMs };
+      return voteReport(endpoint, this.answers[index], this.#tookMs[index] || waitedMs);
+    });
+  }
+
+  // For the endpoints and their stores
+
+  send(session: BackendSession, endpoint: Endpoint): Promise<Reply> {
+    return this.#plan.send(session, endpoint, this);
+  }
+
+  onLost(fault: BackendError, endpoint: Endpoint): boolean {
+    return this.#plan.onLost?.(fault, endpoint) === true;
+  }
+
+  onAnswer(answer: Answer<Reply>, endpoint: Endpoint, now: Instant): void {
+    this.#record(endpoint, this.#plan.onAnswer?.(answer, endpoint, now) ?? answer, now);
+    this.#advance(now, false);
+  }
+
+  /**
+   * A backend outside the quorum gets the whole time limit too, but no more, or a slow backend's queue would
+   * grow while the others run ahead.
+   */
+  hasGivenUp(): boolean {
+    if (this.#plan.isObsolete?.() === true) return true;
+    return this.#step === undefined && elapsedMs(this.sentAt, this.#core.system.now()) >= this.#plan.limitMs;
+  }
+
+  // The timer
+
+  #advance(now: Instant, isTimer: boolean): void {
+    const { closing, timeLimitMs } = this.#core;
+    const ageMs = elapsedMs(this.sentAt, now);
+
+    const patienceMs = this.#step?.(now) ?? DECIDED;
+    if (patienceMs !== DECIDED) {
+      const limitInMs = this.#plan.limitMs - ageMs;
+      const waitMs = Math.min(patienceMs, limitInMs);
+      if (waitMs >= 1 || !isTimer) return this.#wakeIn(now, waitMs);
+      if (limitInMs < 1) this.#timeOut(now);
+    }
+    this.#resume?.();
+    this.#step = this.#resume = undefined;
+
+    // Nobody waits any more. A short TTL is no reason to blame a spare backend, so it gets the usual limit.
+    const restMs = this.pending === NO_ENDPOINTS ? 0 : timeLimitMs(Infinity) - ageMs;
+    if (isTimer && this.pending !== NO_ENDPOINTS && restMs < 1) this.#timeOut(now);
+    if (this.pending === NO_ENDPOINTS || closing.interrupted()) return this.#stopTimer();
+    this.#stopListening ??= closing.listen(() => this.wake());
+    this.#wakeIn(now, restMs);
+  }
+
+  /** An earlier timer stays, since `step` is simply asked again. So most rounds only start one. */
+  #wakeIn(now: Instant, waitMs: number): void {
+    const deadlineMs = Math.max(waitMs, READ_MS);
+    if (this.#timerAt < after(now, deadlineMs + 1)) return;
+    this.#timer?.cancel();
+    this.#timerAt = after(now, deadlineMs);
+    this.#timer = new Deadline(this.#core.system, { since: now, deadlineMs }, () => {
+      this.#timerAt = Infinity;
+      this.#advance(this.#core.system.now(), true);
+    });
+  }
+
+  #stopTimer(): void {
+    this.#timer?.cancel();
+    this.#stopListening?.();
+    this.#timer = this.#stopListening = undefined;
+    this.#timerAt = Infinity;
+  }
+
+  #timeOut(now: Instant): void {
+    this.hasTimedOut = true;
+    for (const endpoint of this.#core.endpoints) {
+      if (!has(this.pending, endpoint.index)) continue;
+      const fault = outsideCaller(() => endpoint.timedOut(elapsedMs(this.sentAt, now), this.kind));
+      this.#record(endpoint, fault, now);
+    }
+  }
+
+  #record({ index }: Endpoint, answer: Answer<Reply>, now: Instant): void {
+    this.answers[index] = answer;
+    this.#tookMs[index] = elapsedMs(this.sentAt, now);
+    this.pending = remove(this.pending, index);
+  }
+}
