@@ -1,8 +1,7 @@
 /** A call that needs several locks: a list of keys (`take-all.ts`), or a writer's (`writer.ts`). */
 import { NoQuorumError } from "../errors/errors.js";
 import { CHECK_SLOWNESS } from "../errors/remedies.js";
-import type { HeldLease } from "../locker/hold/held-lease.js";
-import type { Call } from "./call.js";
+import type { Call, HeldLease } from "../locker/engine.js";
 
 /** A key that the call didn't get. */
 export interface Missing {

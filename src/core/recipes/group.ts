@@ -4,11 +4,10 @@
  * at a time wait for all of them.
  */
 import { AbortedError, LockHeldError } from "../errors/errors.js";
-import { isLock, readLocks, type SeenKey } from "../locker/query/read-locks.js";
+import { isLock, type Call, type Engine, type SeenKey } from "../locker/engine.js";
 import { isWriter } from "../protocol/owner.js";
-import { instant, type Instant } from "../protocol/time.js";
+import { after, instant } from "../protocol/time.js";
 import { trustedTtlMs } from "../protocol/validity.js";
-import type { Call, Engine } from "./call.js";
 
 type Unit = "permit" | "slot";
 
@@ -24,8 +23,7 @@ export class Group {
   readonly unit: Unit;
   readonly gate: string;
   readonly keys: readonly string[];
-  /** A caller has just had to wait, so until then the next one joins the line without a search. */
-  fullUntil: Instant = instant(-Infinity);
+  #fullUntil = instant(-Infinity);
   /**
    * The keys, from the most to the least likely to be free. They start in random order, so that hosts don't
    * collide. A key moves to the back when it is asked for or seen held, and to the front when it is won.
@@ -39,7 +37,16 @@ export class Group {
     this.gate = `${name}#${unit}-gate`;
     this.keys = Array.from({ length: count }, (_, i) => permitKey(name, unit, i + 1));
     for (const [i, key] of this.keys.entries())
-      this.#byChance.splice(Math.floor(engine.core.system.random() * (i + 1)), 0, key);
+      this.#byChance.splice(Math.floor(engine.system.random() * (i + 1)), 0, key);
+  }
+
+  /** True if a caller has just had to wait, so that the next one joins the line without a search. */
+  get seemsFull(): boolean {
+    return this.engine.system.now() < this.#fullUntil;
+  }
+
+  assumeFull(forMs: number): void {
+    this.#fullUntil = after(this.engine.system.now(), forMs);
   }
 
   /** The keys that this locker doesn't hold, the most promising first. */
@@ -67,7 +74,7 @@ export class Group {
    */
   async read(): Promise<ReadonlyMap<string, SeenKey | undefined>> {
     const { keys, gate, unit } = this;
-    const all = await readLocks(this.engine.core, unit === "slot" ? [...keys, gate] : keys);
+    const all = await this.engine.readLocks(unit === "slot" ? [...keys, gate] : keys);
     const atGate = all[keys.length];
     if (isLock(atGate) && isWriter(atGate.owner)) return new Map(keys.map((key) => [key, atGate]));
 
@@ -98,7 +105,7 @@ export class Group {
     const data = { key: name, votes, attempts, waitedMs: wait.waitedMs(), retryAfterMs };
     // The gate's holder is another waiter, so it is not named.
     const holder = unit === "permit" || error.key === gate || wait.limitMs === 0 ? undefined : error.holder;
-    if ((error.heldHere && error.key !== gate) || keys.every(engine.holds))
+    if ((error.heldHere && error.key !== gate) || keys.every((key) => engine.holds(key)))
       throw new LockHeldError(data, { kind: "own-permits", unit, holder });
     throw new LockHeldError(
       data,
@@ -115,7 +122,7 @@ export function permitKey(name: string, unit: Unit, permit: number): string {
 export function forGate(call: Call): Call {
   const { ttlMs, callKind } = call.options;
   return call.with({
-    ttlMs: trustedTtlMs(Math.min(ttlMs, MAX_GATE_TTL_MS), call.engine.core.clockBounds),
+    ttlMs: trustedTtlMs(Math.min(ttlMs, MAX_GATE_TTL_MS), call.engine.clockBounds),
     keepAlive: true,
     callKind: callKind === "permitLine" ? callKind : "internal",
   });

@@ -6,15 +6,19 @@
  * in parallel. A line that doesn't move asks for the gate, whose holder queues for all permits. So nobody
  * starves behind a few long callbacks. The line of a small semaphore needs no gate for that.
  */
-import type { HeldLease } from "../locker/hold/held-lease.js";
-import { either, NEVER, sleep, within } from "../locker/time/interruption.js";
-import type { Acquired } from "../locker/vote/outcome.js";
-import { awaitBriefly } from "../locker/vote/release.js";
+import {
+  either,
+  mayPass,
+  NEVER,
+  sleep,
+  within,
+  type Acquired,
+  type Call,
+  type HeldLease,
+} from "../locker/engine.js";
 import { LIMITS } from "../options/limits.js";
-import { after } from "../protocol/time.js";
 import { outsideCaller } from "../runtime/async-context.js";
 import { MAX_GRACE_MS } from "../tuning/constants.js";
-import { mayPass, type Call } from "./call.js";
 import { forGate, type Group } from "./group.js";
 
 /** How many permits a line queues for per caller. A reader only joins a line once it has the gate. */
@@ -55,7 +59,7 @@ export class Line {
   /** Resolves to undefined at the end of the wait, or after an interruption. */
   async wait(call: Call): Promise<HeldLease | undefined> {
     const { engine, options, wait } = call;
-    const { system, servers } = engine.core;
+    const { system } = engine;
     let result: Result | undefined;
     let ending: Promise<unknown> | undefined;
     const served = new Promise<void>((resolve) => {
@@ -71,7 +75,7 @@ export class Line {
     });
 
     // A very short wait would be over before the requests that are on their way have been answered.
-    const answerMs = Math.min(ANSWER_ROUND_TRIPS * servers.quorumLatencyMs(), MAX_GRACE_MS / 2);
+    const answerMs = Math.min(ANSWER_ROUND_TRIPS * engine.quorumLatencyMs(), MAX_GRACE_MS / 2);
     await within(system, Math.min(answerMs, wait.deadlineInMs()), call.interruption, served);
     if (result === undefined && call.isWaiting) await call.whileWaiting(served);
     this.#remove(call);
@@ -80,9 +84,9 @@ export class Line {
     if (this.#waiters.size === 0) ending = Promise.all([this.#gateTurn, ...this.#requests.values()]);
     if (result !== undefined && "error" in result) throw result.error;
     const lease = result && engine.hold(result.acquired, options);
-    if (ending !== undefined) await awaitBriefly(engine.core, options.ttlMs, ending);
+    if (ending !== undefined) await engine.awaitBriefly(options.ttlMs, ending);
     if (lease === undefined || !call.interruption.interrupted()) return lease;
-    await awaitBriefly(engine.core, options.ttlMs, lease.release());
+    await engine.awaitBriefly(options.ttlMs, lease.release());
     return undefined;
   }
 
@@ -113,12 +117,12 @@ export class Line {
   async #request(key: string | undefined, until = this.#life.signal, waitMs?: number): Promise<void> {
     if (key === undefined || until.aborted) return;
     let wasGranted = false;
-    const request = this.#run(until, waitMs, async ({ engine, options, wait }) => {
-      const acquired = await this.#group.ask(key, engine.win(key, options, wait));
+    const request = this.#run(until, waitMs, async (step) => {
+      const { engine, options } = step;
+      const acquired = await this.#group.ask(key, engine.win(step.forLock(key)));
       const [first] = this.#waiters.keys();
       wasGranted = true;
-      if (this.#isSmall && acquired.attempts > 1)
-        this.#group.fullUntil = after(engine.core.system.now(), STUCK_MS);
+      if (this.#isSmall && acquired.attempts > 1) this.#group.assumeFull(STUCK_MS);
       if (first === undefined) await engine.hold(acquired, options).release();
       else this.#serve(first, { acquired });
     });
@@ -141,14 +145,14 @@ export class Line {
     while (this.#waiters.size > 0 && keys.length > this.#queues) {
       const { signal } = (this.#standstill = new AbortController());
       const moved = either(NEVER, signal);
-      await sleep(engine.core.system, STUCK_MS, moved);
+      await sleep(engine.system, STUCK_MS, moved);
 
       await (this.#gateTurn = this.#run(signal, undefined, async (step) => {
         const gate = this.#isSmall ? undefined : await forGate(step).take(this.#group.gate);
         const requests = this.#others().map((key) => this.#request(key, gate && signal));
-        await sleep(engine.core.system, LIMITS.maxWaitMs, moved);
+        await sleep(engine.system, LIMITS.maxWaitMs, moved);
         if (gate !== undefined)
-          await awaitBriefly(engine.core, step.options.ttlMs, Promise.all([gate.release(), ...requests]));
+          await engine.awaitBriefly(step.options.ttlMs, Promise.all([gate.release(), ...requests]));
       }));
     }
   }

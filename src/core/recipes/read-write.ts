@@ -9,10 +9,7 @@ import {
   type LossReason,
 } from "../errors/errors.js";
 import { optionNames } from "../errors/validate.js";
-import type { HeldLease } from "../locker/hold/held-lease.js";
-import { runUnder } from "../locker/hold/run-under.js";
-import type { Lease } from "../locker/lease.js";
-import { Wait } from "../locker/wait/wait.js";
+import { joinLeases, runUnder, type Engine, type HeldLease, type Lease } from "../locker/engine.js";
 import {
   rejectUnknownLockOptions,
   resolveCallback,
@@ -20,12 +17,10 @@ import {
   type ResolvedCallback,
 } from "../options/calls.js";
 import { LEASE_PARTS, partsOf } from "../runtime/lease-parts.js";
-import type { Call, Engine } from "./call.js";
 import { Group, sharing } from "./group.js";
 import { callbackMethods, checkName } from "./methods.js";
 import { Readers } from "./readers.js";
 import { blocksItself, enclosing, followsPlainLocks, isInsidePlain, lenderOf, Scope } from "./scope.js";
-import { joinLeases } from "./several-keys.js";
 import { takeAsWriter } from "./writer.js";
 
 /**
@@ -151,7 +146,7 @@ export function createReadWriteLock(engine: Engine, name: string): ReadWriteLock
     rejectUnknownLockOptions(options, known, "the options of a read or write");
     const { reentrant = false, ...rest } = options;
     if (typeof reentrant !== "boolean") throw new InvalidOptionError("reentrant", "true or false", reentrant);
-    return { ...resolveCallback(rest, engine.core.resolved), reentrant };
+    return { ...resolveCallback(rest, engine.resolved), reentrant };
   }
 
   const reads = callbackMethods<ReadLease, ResolvedWrite>(
@@ -194,7 +189,8 @@ async function read<T>(
 ): Promise<T> {
   const { engine, name } = slots;
   const scope = new Scope(engine, "read");
-  const lease = await engine.runCall(name, options, async (call) => {
+  const call = engine.begin(name, options);
+  const lease = await engine.run(call, async () => {
     const deadlock = readerDeadlock(slots);
     if (deadlock !== undefined) throw deadlock;
     // A nested read shares the outer read's slot. If it queued behind a writer that is waiting for the outer
@@ -214,18 +210,18 @@ async function read<T>(
 
 async function write<T>(slots: Group, options: ResolvedWrite, callback: WriteCallback<T>): Promise<T> {
   const { engine, name } = slots;
-  const [scope, wait] = [new Scope(engine, "write"), new Wait(engine.core, options.waitMs)];
+  const [scope, call] = [new Scope(engine, "write"), engine.begin(name, options)];
   const deadlock = writerDeadlock(slots, options);
   const borrows = deadlock === undefined && lenderOf(engine, name) !== undefined;
-  if (borrows) await scope.enter([name], options, wait);
+  if (borrows) await scope.enter(call, [name]);
 
   let leases: readonly HeldLease[] = [];
-  const take = async (call: Call): Promise<HeldLease> => {
+  const take = async (): Promise<HeldLease> => {
     if (deadlock !== undefined) throw deadlock;
     leases = await takeAsWriter(call, slots, borrows).catch((error: unknown) => slots.restate(call, error));
-    return Object.assign(leases[0] as HeldLease, { key: name });
+    return (leases[0] as HeldLease).shownAs({ key: name });
   };
-  const reported = await engine.runCall(name, options, take, wait).catch((error: unknown) => {
+  const reported = await engine.run(call, take).catch((error: unknown) => {
     void scope.leave();
     throw error;
   });

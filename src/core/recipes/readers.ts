@@ -11,10 +11,9 @@
  * One reader takes each step on behalf of all that need it.
  */
 import { LockHeldError } from "../errors/errors.js";
-import { isLock, readLocks } from "../locker/query/read-locks.js";
+import { isLock, mayPass, type Call } from "../locker/engine.js";
 import { isWriter } from "../protocol/owner.js";
 import { after, instant } from "../protocol/time.js";
-import { mayPass, type Call } from "./call.js";
 import type { Group } from "./group.js";
 import { Scope } from "./scope.js";
 import { takeAny } from "./take-any.js";
@@ -43,11 +42,11 @@ export class Readers {
 
   /** Gives the reader a share of a slot. Rejects as `Locker.acquire` does. */
   async enter(call: Call, reader: Scope): Promise<void> {
-    const { name, engine } = call;
+    const { key: name, engine } = call;
     // Its failure may be older than this call.
     const earlier = this.#steps.get("look");
     for (let hasFailed = false; !reader.leases.has(name);) {
-      if (this.#slot?.has(name) === true && engine.core.system.now() < this.#admitsUntil)
+      if (this.#slot?.has(name) === true && engine.system.now() < this.#admitsUntil)
         return reader.share(this.#slot, name);
 
       // A reader whose wait is over looks once more, because the gate's holder may be dead.
@@ -77,7 +76,7 @@ export class Readers {
   #lead(which: StepName, call: Call, leader: Scope): Step {
     const readers = new Set([leader]);
     const take = async (step: Call): Promise<void> => {
-      const slot = new Scope(call.engine, "read").adopt(await takeAny(step, this.#slots), call.name);
+      const slot = new Scope(call.engine, "read").adopt(await takeAny(step, this.#slots), call.key);
       this.#admit(slot, readers);
       void slot.leave();
     };
@@ -102,22 +101,20 @@ export class Readers {
    * reader that finds no free slot. Overlapping readers would otherwise keep this slot from them forever.
    */
   async #isUnwanted(call: Call): Promise<boolean> {
-    const [gate] = await call.inTime(readLocks(call.engine.core, [this.#slots.gate]));
+    const [gate] = await call.inTime(call.engine.readLocks([this.#slots.gate]));
     if (gate === "unknown") call.checkTime();
     if (!isLock(gate)) return gate === "free";
     if (!isWriter(gate.owner) && [...(await call.inTime(this.#slots.read())).values()].includes("free"))
       return true;
-    if (call.isWaiting) throw new LockHeldError({ key: call.name, votes: gate.votes() });
+    if (call.isWaiting) throw new LockHeldError({ key: call.key, votes: gate.votes() });
     return false;
   }
 
   /** A drain would never see the end of a lease that new readers keep joining. */
-  #canShare({ name, engine, interruption }: Call): boolean {
+  #canShare({ key: name, engine, interruption }: Call): boolean {
     const slot = this.#slot;
     return (
-      slot?.has(name) === true &&
-      !engine.core.drain.isHeldOpenBy(slot.leaseOf(name)) &&
-      !interruption.interrupted()
+      slot?.has(name) === true && !engine.holdsDrainOpen(slot.leaseOf(name)) && !interruption.interrupted()
     );
   }
 
@@ -132,7 +129,7 @@ export class Readers {
    */
   #admit(slot: Scope, readers: ReadonlySet<Scope>): void {
     this.#slot = slot;
-    this.#admitsUntil = after(this.#slots.engine.core.system.now(), ADMIT_MS);
+    this.#admitsUntil = after(this.#slots.engine.system.now(), ADMIT_MS);
     for (const reader of readers) reader.share(slot, this.#slots.name);
   }
 }

@@ -4,16 +4,20 @@
  */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { formatValue, LockHeldError } from "../errors/errors.js";
-import { isInsideCallback, type ScopeOptions } from "../locker/hold/callback-scope.js";
-import type { HeldLease } from "../locker/hold/held-lease.js";
-import type { RunUnderOptions } from "../locker/hold/run-under.js";
-import { either, throwIfInterrupted } from "../locker/time/interruption.js";
-import { LocalQueue } from "../locker/wait/local-queue.js";
-import type { Wait } from "../locker/wait/wait.js";
-import { awaitNextTry } from "../locker/wait/with-retries.js";
-import type { ResolvedAcquire, ResolvedCallback } from "../options/calls.js";
+import {
+  either,
+  isInsideCallback,
+  LocalQueue,
+  throwIfInterrupted,
+  type Call,
+  type Engine,
+  type HeldLease,
+  type RunUnderOptions,
+  type ScopeOptions,
+} from "../locker/engine.js";
+import type { ResolvedCallback } from "../options/calls.js";
 import { isRecordKey } from "../protocol/job-state.js";
-import type { Engine } from "./call.js";
+import { acquireKeys } from "./acquire-keys.js";
 
 /** The innermost comes first. All lockers share it, because each storage slows down every promise. */
 const around = new AsyncLocalStorage<readonly Scope[]>();
@@ -98,7 +102,7 @@ export class Scope {
     const message =
       `the callback of ${formatValue(key)} returned before a reentrant call that shares its lock, so the two did not exclude ` +
       "each other. Await that call, or remove its reentrant option so that it waits for its turn";
-    this.#engine.core.reporter.warnOnce({ code: "UNAWAITED_WORK", message, key });
+    this.#engine.reporter.warnOnce({ code: "UNAWAITED_WORK", message, key });
     return result;
   }
 
@@ -106,17 +110,17 @@ export class Scope {
    * Borrows the keys that enclosing calls hold, and acquires the rest. Rejects as `Locker.acquire` does, and
    * has then left.
    */
-  async enter(keys: readonly string[], options: ResolvedAcquire, wait: Wait): Promise<this> {
+  async enter(call: Call, keys: readonly string[]): Promise<this> {
     // A fixed order keeps borrowers from deadlocking.
     const lenders = new Map([...keys].sort().map((key) => [key, lenderOf(this.#engine, key)]));
     // This must happen before the first `await`, during which a lender could finish and release its lock.
     for (const [key, lender] of lenders) if (lender !== undefined) this.share(lender, key);
     try {
       for (const [key, lender] of lenders)
-        if (lender !== undefined) await this.#awaitTurn(lender, { name: key, options, wait });
+        if (lender !== undefined) await this.#awaitTurn(lender, call.forLock(key));
       const rest = keys.filter((key) => !this.has(key));
       if (rest.length > 0)
-        for (const lease of await this.#engine.acquire(rest, options, wait)) this.adopt(lease);
+        for (const lease of await acquireKeys(this.#engine, rest, call.options, call.wait)) this.adopt(lease);
       // A borrowed lease may have been lost during that wait.
       for (const lease of this.leases.values()) lease.assertHeld();
       return this;
@@ -126,22 +130,19 @@ export class Scope {
     }
   }
 
-  async #awaitTurn(
-    lender: Scope,
-    call: { name: string; options: ResolvedAcquire; wait: Wait },
-  ): Promise<void> {
-    const [{ core }, { name: key, options, wait }] = [this.#engine, call];
-    const place = (lender.#borrowers ??= new LocalQueue(core.system)).enter(key);
+  async #awaitTurn(lender: Scope, call: Call): Promise<void> {
+    const { engine, key, options, wait } = call;
+    const place = (lender.#borrowers ??= new LocalQueue(engine.system)).enter(key);
     this.#cleanups.push(() => place.leave());
-    let hasTurn = await place.turn(wait.leftMs(), either(core.closing, options.signal));
-    while (!hasTurn && this.has(key) && (await awaitNextTry(core, call))) hasTurn = place.isFirst();
+    let hasTurn = await place.turn(wait.leftMs(), either(engine.closing, options.signal));
+    while (!hasTurn && this.has(key) && (await call.awaitNextTry())) hasTurn = place.isFirst();
     // Suppose the lease was lost, and the sibling is waiting for the key too. Nobody may have it then, so
     // only the servers can tell. `LOCK_HELD` would make a try skip work that nobody does.
     if (hasTurn || !this.has(key)) return;
 
-    throwIfInterrupted(core.closing, key, options.signal);
+    throwIfInterrupted(engine.closing, key, options.signal);
     const tries = { key, attempts: 0, waitedMs: wait.waitedMs(), votes: [] };
-    core.reporter.emit("acquireFailed", () => ({ reason: "held", ...tries }));
+    engine.reporter.emit("acquireFailed", () => ({ reason: "held", ...tries }));
     throw new LockHeldError(tries, { kind: "sibling-call" });
   }
 }
@@ -183,7 +184,9 @@ export function aroundPlain(engine: Engine, leases: readonly HeldLease[]): Scope
   const follows = followsPlainLocks.has(engine);
   unfollowedBy.set(
     engine,
-    follows ? (unfollowedBy.get(engine) ?? []).filter(engine.holds) : leases.map(({ key }) => key),
+    follows
+      ? (unfollowedBy.get(engine) ?? []).filter((key) => engine.holds(key))
+      : leases.map(({ key }) => key),
   );
   if (!follows) return undefined;
   const scope = new Scope(engine, "plain");

@@ -10,13 +10,10 @@
  * keeps keys that sort before that one, which rules out a deadlock.
  */
 import { LockHeldError } from "../errors/errors.js";
-import type { HeldLease } from "../locker/hold/held-lease.js";
-import { isLock, readLocks } from "../locker/query/read-locks.js";
-import { sleep } from "../locker/time/interruption.js";
+import { isLock, mayPass, sleep, type Call, type HeldLease } from "../locker/engine.js";
 import { trustedTtlMs } from "../protocol/validity.js";
 import { USUAL_LIMIT } from "../tuning/constants.js";
 import { allOrNone, type Holding, type Missing } from "./all-or-none.js";
-import { mayPass, type Call } from "./call.js";
 
 /** How long a call whose wait is over still gives its rivals to release their keys. */
 const YIELD_ROUND_TRIPS = 10;
@@ -28,7 +25,7 @@ const PATIENCE = 2;
 
 /** Resolves to the leases in the order of `keys`. Rejects as `Locker.acquire` does, and then holds none. */
 export async function takeAll(call: Call, keys: readonly string[]): Promise<readonly HeldLease[]> {
-  const { system, clockBounds } = call.engine.core;
+  const { system, clockBounds } = call.engine;
   const pauseMs = Math.max(0, ...keys.map((key) => call.pauseMs(key)));
   if (pauseMs > 0) await sleep(system, pauseMs, call.interruption);
   call.throwIfInterrupted();
@@ -49,7 +46,6 @@ export async function takeAll(call: Call, keys: readonly string[]): Promise<read
 
 async function gather(call: Call, held: Holding, keys: readonly string[]): Promise<void> {
   const { wait, engine, options } = call;
-  const { abortForecast } = engine.core;
   let roundTripMs = 0;
   const yieldMs = (): number =>
     Math.min(Math.max(YIELD_ROUND_TRIPS * roundTripMs, YIELD_MS.min), YIELD_MS.max);
@@ -72,7 +68,7 @@ async function gather(call: Call, held: Holding, keys: readonly string[]): Promi
 
   for (let rounds = 0; call.isWaiting; rounds++) {
     // A signal may end the call long before its wait is over.
-    const abortsMs = options.signal ? keys.flatMap((key) => abortForecast.ageMs(key) ?? []) : [];
+    const abortsMs = options.signal ? keys.flatMap((key) => engine.abortAgeMs(key) ?? []) : [];
     // The more keys a call would keep idle, the later it insists: after a third of its wait for two keys, and
     // after two thirds for five.
     const insistsAtMs = (Math.min(wait.limitMs, ...abortsMs) * (keys.length - 1)) / (keys.length + 1);
@@ -113,6 +109,6 @@ async function findBusyKey(call: Call, keys: string[], hasWaited: boolean): Prom
   const busyHere = keys.find((key) => heldHere.has(key));
   if (busyHere !== undefined || !hasWaited) return busyHere;
 
-  const seen = await call.whileWaiting(readLocks(call.engine.core, keys));
+  const seen = await call.whileWaiting(call.engine.readLocks(keys));
   return keys.find((_, i) => isLock(seen?.[i]));
 }

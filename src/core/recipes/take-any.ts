@@ -14,14 +14,18 @@
  * for each permit.
  */
 import { LockHeldError } from "../errors/errors.js";
-import type { HeldLease } from "../locker/hold/held-lease.js";
-import { grantedAt } from "../locker/query/holders.js";
-import { isLock, type SeenLock } from "../locker/query/read-locks.js";
-import { sleep } from "../locker/time/interruption.js";
-import { TICK_MS } from "../locker/time/listening.js";
-import { LocalQueue } from "../locker/wait/local-queue.js";
+import {
+  grantedAt,
+  isLock,
+  LocalQueue,
+  mayPass,
+  sleep,
+  TICK_MS,
+  type Call,
+  type HeldLease,
+  type SeenLock,
+} from "../locker/engine.js";
 import { labelOf, processOf } from "../protocol/owner.js";
-import { mayPass, type Call } from "./call.js";
 import { withFullTtl } from "./full-ttl.js";
 import { sharing, type Group } from "./group.js";
 import { Line } from "./line.js";
@@ -61,7 +65,7 @@ class Seekers {
 
   constructor(group: Group) {
     this.#group = group;
-    this.#crowd = new LocalQueue(group.engine.core.system);
+    this.#crowd = new LocalQueue(group.engine.system);
   }
 
   async take(call: Call): Promise<HeldLease> {
@@ -69,12 +73,12 @@ class Seekers {
     if (call.wait.limitMs === 0) return this.#search(call, this.#group.notHeldHere());
     try {
       // A line would notice a free permit, and its callers come first.
-      if (this.#lines.size === 0 && call.engine.core.system.now() >= this.#group.fullUntil)
+      if (this.#lines.size === 0 && !this.#group.seemsFull)
         return await this.#search(call, this.#group.notHeldHere());
     } catch (error) {
       if (!mayPass(error)) throw error;
       // The first calls of a burst may have timed out while the others kept this process from its sockets.
-      if (!(error instanceof LockHeldError)) await sleep(call.engine.core.system, TICK_MS, call.interruption);
+      if (!(error instanceof LockHeldError)) await sleep(call.engine.system, TICK_MS, call.interruption);
     }
     return (await this.#waitInLine(call)) ?? this.#search(call, []);
   }
@@ -108,7 +112,7 @@ class Seekers {
       // Other callers are trying the rest. If they meet an outage, this caller must not report a refusal.
       const undecided = await call.inTime((found.undecided ??= this.#leftUndecided(found.open)));
       key = undecided.find(isGood) ?? undecided.find(isUntried);
-      if (key === undefined) throw found.refusal ?? refusal ?? new LockHeldError({ key: call.name });
+      if (key === undefined) throw found.refusal ?? refusal ?? new LockHeldError({ key: call.key });
     }
   }
 
@@ -146,11 +150,11 @@ class Seekers {
     // wait queues there are no tickets to share, and it is each newcomer's requests that find a released
     // permit.
     const { ttlMs, keepAlive, ownerSuffix } = call.options;
-    const polls = call.engine.core.servers.areEnough((each) => each.lacksWaitQueue);
+    const polls = call.engine.lacksWaitQueues();
     const terms = polls ? Symbol() : `${ttlMs} ${keepAlive} ${ownerSuffix}`;
 
     if (!this.#lines.has(terms) && this.#lines.size >= MAX_LINES) {
-      const place = this.#crowd.enter(call.name);
+      const place = this.#crowd.enter(call.key);
       if ((await place.turn(call.wait.leftMs(), call.interruption)) && this.#lines.size >= MAX_LINES)
         await call.whileWaiting(new Promise<void>((resolve) => (this.#onVacancy = resolve)));
       place.leave();
@@ -170,7 +174,7 @@ class Seekers {
 function refusalFrom({ name, engine }: Group, lock: SeenLock): LockHeldError {
   const label = lock.isCertain ? labelOf(lock.owner) : undefined;
   const process = processOf(lock.owner);
-  const heldSince = grantedAt(lock.fence, engine.core.system.wallMs());
+  const heldSince = grantedAt(lock.fence, engine.system.wallMs());
   return new LockHeldError(
     { key: name, votes: lock.votes(), retryAfterMs: lock.remainingMs },
     { kind: "another-owner", holder: label === undefined ? undefined : { label, process, heldSince } },

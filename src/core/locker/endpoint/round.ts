@@ -102,6 +102,11 @@ export class Round<Reply> implements Requester, EndpointRequest<Reply> {
     this.#advance(this.#core.system.now(), false);
   }
 
+  /** Replaces an answer that a later request has shown to be worthless. */
+  overrule(index: number, fault: BackendError): void {
+    this.answers[index] = fault;
+  }
+
   /** The time until all pending replies are overdue. */
   overdueInMs(now: Instant, allowsForDial = false): number {
     let ms = 0;

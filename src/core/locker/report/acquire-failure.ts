@@ -30,6 +30,11 @@ export function unlessHeld<T>(acquiring: Promise<T>): Promise<T | undefined> {
   });
 }
 
+/** True for `LOCK_HELD`, `NO_QUORUM` and `QUARANTINED`, which a later attempt may get past. */
+export function mayPass(error: unknown): boolean {
+  return acquireFailureOf(error) !== undefined;
+}
+
 export function acquireFailureOf(error: unknown): AcquireFailure | undefined {
   if (error instanceof LockHeldError) return failureWith(error.splitVote ? "contended" : "held", error);
   if (error instanceof NoQuorumError) return failureWith("no-quorum", error);

@@ -7,7 +7,7 @@
  *    and lasts up to a second while they keep answering. Without it, the turn at a busy key would always go
  *    to a call that has no time left to take it.
  *
- * With the option `retry`, each try has a deadline of its own (`with-retries.ts`).
+ * With the option `retry`, each try has a deadline of its own (`Call.awaitNextTry`).
  *
  * Rules 2 and 3 can postpone the end, so ask again when a timer fires: pass a function to `within`, or as a
  * `Deadline`'s `overtimeMs`.
@@ -30,16 +30,13 @@ export class Wait {
   readonly limitMs: number;
   /** The wait of the whole call. That is this one, unless it came from {@link Wait.forStep}. */
   readonly ofCall: Wait;
-  /** How many attempts the call has lost, in all of its steps. Only kept on {@link Wait.ofCall}. */
-  lostAttempts = 0;
-  /** How many tries have followed the first. Only kept on {@link Wait.ofCall}. */
-  retries = 0;
-  /** The attempts of the tries before the current one. Only kept on {@link Wait.ofCall}. */
-  earlierAttempts = 0;
   readonly startedAt: Instant;
   #tryStartedAt: Instant;
   readonly #context: WaitContext;
   #outlastsCall = false;
+  #lostAttempts = 0;
+  #retries = 0;
+  #earlierAttempts = 0;
 
   constructor(context: WaitContext, limitMs: number, ofCall?: Wait) {
     this.#context = context;
@@ -50,8 +47,29 @@ export class Wait {
     this.#tryStartedAt = this.startedAt;
   }
 
-  startNextTry(): void {
-    this.retries++;
+  /** How many attempts the call has lost, in all of its steps. */
+  get lostAttempts(): number {
+    return this.ofCall.#lostAttempts;
+  }
+
+  /** How many tries have followed the first. */
+  get retries(): number {
+    return this.ofCall.#retries;
+  }
+
+  /** The attempts of the tries before the current one. */
+  get earlierAttempts(): number {
+    return this.ofCall.#earlierAttempts;
+  }
+
+  onLostAttempt(): void {
+    this.ofCall.#lostAttempts++;
+  }
+
+  /** `attempts` counts those of all tries so far. */
+  startNextTry(attempts: number): void {
+    this.#retries++;
+    this.#earlierAttempts = Math.max(this.#earlierAttempts, attempts);
     this.#tryStartedAt = this.#context.system.nowIncludingSuspend();
   }
 

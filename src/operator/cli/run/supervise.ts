@@ -14,7 +14,7 @@ import { formatValue, type LossReason, type VoteReport } from "../../../core/err
 import { explained, mainCause } from "../../../core/errors/main-cause.js";
 import { formatList, formatMs } from "../../../core/errors/format.js";
 import type { Locker } from "../../../core/api/locker.js";
-import type { MultiLease } from "../../../core/recipes/several-keys.js";
+import type { MultiLease } from "../../../core/locker/hold/several-keys.js";
 import { endingInstants, type EndingInstants, type EndingTimes } from "./kill-deadlines.js";
 import type { GatedCommand } from "./gate.js";
 import { groupOf, livingGroups, signalAll, signalGroup, terminateAll } from "./process-group.js";

@@ -1,6 +1,6 @@
 /** The record that tells a failed run from a live or successful one. */
 import { expect, test } from "vitest";
-import { internalsOf } from "../../../../src/core/locker/hold/internals.js";
+import { internalsOf } from "../../../../src/core/locker/internals.js";
 import { resolveTryWithLock } from "../../../../src/core/options/calls.js";
 import { runIdOf } from "../../../../src/core/protocol/owner.js";
 import { findFailedRun, RecordedRun } from "../../../../src/core/recipes/recorded-run.js";

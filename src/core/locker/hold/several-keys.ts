@@ -1,12 +1,12 @@
 /** One lease that stands for the leases on several keys. */
 import { inspect, type InspectOptions } from "node:util";
-import { InvalidOptionError, type LeaseLostError } from "../errors/errors.js";
-import type { HeldLease } from "../locker/hold/held-lease.js";
-import type { CallbackLease } from "../locker/hold/callback-scope.js";
-import { lossOf } from "../locker/hold/run-under.js";
-import type { ExtendOptions, LeaseJson, ReleaseOutcome } from "../locker/lease.js";
-import { createCallbackController } from "../locker/time/interruption.js";
-import { LEASE_PARTS } from "../runtime/lease-parts.js";
+import { InvalidOptionError, type LeaseLostError } from "../../errors/errors.js";
+import type { HeldLease } from "./held-lease.js";
+import type { CallbackLease } from "./callback-scope.js";
+import { lossOf } from "./run-under.js";
+import type { ExtendOptions, LeaseJson, ReleaseOutcome } from "../lease.js";
+import { createCallbackController } from "../time/interruption.js";
+import { LEASE_PARTS } from "../../runtime/lease-parts.js";
 
 /** A combined lease on several keys. It is valid as long as the lease on every key is valid. */
 export interface MultiLease extends AsyncDisposable {

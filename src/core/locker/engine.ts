@@ -1,0 +1,96 @@
+/**
+ * Everything that a recipe may use of a locker. The recipes build other kinds of lock from exclusive locks,
+ * and the linter lets them import no other file of this folder.
+ */
+import type { ResolvedAcquire } from "../options/calls.js";
+import type { KeyRecord } from "../store/backend.js";
+import type { HeldLease } from "./hold/held-lease.js";
+import type { WithReporter, WithSettings, WithSystem } from "./parts.js";
+import type { SeenKey } from "./query/read-locks.js";
+import type { Interruption } from "./time/interruption.js";
+import type { Acquired } from "./vote/outcome.js";
+import type { Call } from "./wait/call.js";
+import type { Wait } from "./wait/wait.js";
+
+export interface Engine
+  extends
+    WithSystem,
+    Pick<WithSettings, "resolved" | "quorum" | "clockBounds" | "tryMs">,
+    Pick<WithReporter, "reporter"> {
+  /** Fires when the locker closes. */
+  readonly closing: Interruption;
+  /** Fires when the locker stops starting leaders, which is before `closing` or at the same time. */
+  readonly draining: Interruption;
+
+  // Taking locks
+
+  /** Starts a call's time, unless the call began to wait before it got here. */
+  begin(key: string, options: ResolvedAcquire, wait?: Wait): Call;
+  /**
+   * Runs a call, however many locks it takes, and repeats it as its option `retry` says. `take` gets all of
+   * the locks or none. Reports the leases that the call ends up with, or a single failure.
+   */
+  run<T extends HeldLease | readonly HeldLease[]>(call: Call, take: () => Promise<T>): Promise<T>;
+  /** Wins the lock on `call.key`. Rejects as `Locker.acquire` does. */
+  win(call: Call): Promise<Acquired>;
+  /** Turns that into a lease, which has no events, logs or metrics unless its call ends up with it. */
+  hold(acquired: Acquired, options: ResolvedAcquire): HeldLease;
+  /** Gives a call's last releases a moment to arrive, unless the backends are silent. */
+  awaitBriefly(ttlMs: number, releases: Promise<unknown>): Promise<void>;
+
+  // This locker's own leases
+
+  holds(key: string): boolean;
+  /** Only a hint: it is empty when there are too many to list. */
+  heldKeys(): ReadonlySet<string>;
+  /** True if a drain has begun, and serves new calls for as long as this lease lasts. */
+  holdsDrainOpen(lease: HeldLease): boolean;
+  /** Leaves the key to other hosts for a moment. */
+  onResigned(key: string): void;
+  /** The age at which this locker's calls for the key have lately been aborted, if they have. */
+  abortAgeMs(key: string): number | undefined;
+
+  // The backends. Nobody holds a lock because of what these say.
+
+  /** Reads who has each of the locks, in one round trip. Rejects with `CLOSED`. */
+  readLocks(keys: readonly string[]): Promise<readonly SeenKey[]>;
+  /**
+   * Resolves to each backend's lock on the key, once all have answered or `isEnough` says so. Rejects with
+   * `NO_QUORUM` or `CLOSED`.
+   */
+  inspect(key: string, isEnough: (seen: readonly Sighting[]) => boolean): Promise<readonly Sighting[]>;
+  /** How long a quorum usually takes to answer a request. */
+  quorumLatencyMs(): number;
+  /** True if a quorum has no wait queues, so that waiters can only poll. */
+  lacksWaitQueues(): boolean;
+  /** True once any backend has been ready to grant this locker a lock. */
+  hasStarted(): boolean;
+}
+
+/** One backend's lock on a key. */
+export type Sighting = NonNullable<KeyRecord["lock"]> | "free" | "unknown";
+
+// What those methods take and return, and the functions that work on it
+
+export type { Acquired, Call, HeldLease, SeenKey };
+export type { Lease } from "./lease.js";
+export type { ExtensionOutcome } from "./vote/extend.js";
+export { isLock, type SeenLock } from "./query/read-locks.js";
+export { grantedAt } from "./query/holders.js";
+export { mayPass, unlessHeld } from "./report/acquire-failure.js";
+export { leasesIn } from "./hold/held-lease.js";
+export { joinLeases } from "./hold/several-keys.js";
+export { leaseWith } from "./hold/lease-with.js";
+export { confirmEverywhere } from "./hold/detached-lock.js";
+
+// Running a callback
+
+export { lossOf, runUnder, type RunUnderOptions } from "./hold/run-under.js";
+export { CallbackScope, isInsideCallback, type ScopeOptions } from "./hold/callback-scope.js";
+
+// Waiting
+
+export { anyOf, createInterruption, either, linkSignals, NEVER } from "./time/interruption.js";
+export { sleep, throwIfInterrupted, within } from "./time/interruption.js";
+export { TICK_MS } from "./time/listening.js";
+export { LocalQueue } from "./wait/local-queue.js";

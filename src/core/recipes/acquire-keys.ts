@@ -1,0 +1,20 @@
+import type { Call, Engine, HeldLease } from "../locker/engine.js";
+import type { ResolvedAcquire } from "../options/calls.js";
+import { withFullTtl } from "./full-ttl.js";
+import { takeAll } from "./take-all.js";
+
+/**
+ * A whole call for plain locks. Resolves to one lease for each key. Rejects as `Locker.acquire` does, and
+ * then holds none. `wait` is given if the call began to wait before it got here.
+ */
+export function acquireKeys(
+  engine: Engine,
+  keys: readonly string[],
+  options: ResolvedAcquire,
+  wait?: Call["wait"],
+): Promise<readonly HeldLease[]> {
+  const call = engine.begin(keys[0] ?? "", options, wait);
+  const take = async (): Promise<readonly HeldLease[]> =>
+    keys.length === 1 ? [engine.hold(await engine.win(call), options)] : takeAll(call, keys);
+  return engine.run(call, () => withFullTtl(call, take));
+}
