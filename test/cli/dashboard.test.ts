@@ -45,7 +45,7 @@ test("without a quorum, it shows the last known holder, and what to do after a r
   const urls = servers.map(({ url }) => url);
   const host = await startHost(urls, "web-1");
   await host.admin.bootstrap();
-  await (await host.acquire("report", { ttlMs: 600_000, keepAlive: false })).detach();
+  await (await host.acquire("report", { ttlMs: 600_000, keepAlive: false })).detach({ mayEndEarly: true });
   await host.close();
   const { url } = await startDashboard(cli, ["--backend", urls.join()]);
 

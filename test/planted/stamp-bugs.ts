@@ -60,15 +60,15 @@ export const STAMP_BUGS: readonly StampBug[] = [
   {
     without: "a client that sees another stamp stops extending",
     edits: [
-      edit(EXTEND, "if (core.servers.seesOtherStamp)", "if (false)"),
-      edit(EXTEND, "core.servers.seesOtherStamp ?", "false ?"),
+      edit(EXTEND, "if (servers.seesOtherStamp)", "if (false)"),
+      edit(EXTEND, "servers.seesOtherStamp ?", "false ?"),
     ],
     incident: "a change retires only one server, under a holder",
     harm: "a stopped client has extended its lease",
   },
   {
     without: "a client that sees another list's stamp ends its leases",
-    edits: [edit(SERVERS, "this.onRivalStamp?.();", ";")],
+    edits: [edit(SERVERS, "this.#onRivalStamp?.();", ";")],
     incident: "a wrong list takes a restarted server and its lock, and the right list learns of it late",
     harm: TWO_HOLDERS,
   },
@@ -77,7 +77,7 @@ export const STAMP_BUGS: readonly StampBug[] = [
     edits: [
       edit(STAMP, 'seen.some(({ kind }) => kind === "other")', "false"),
       edit(SURVEY, "if (client.problem() !== undefined) return;", ""),
-      edit(SURVEY, "|| isOtherStamp(answer)) finish()", ") finish()"),
+      edit(SURVEY, "|| round.answers.some(isOtherStamp)", ""),
       edit(SERVERS, "this.remembered = undefined;", ""),
     ],
     incident: "a server restarts under a client that a change has left behind",

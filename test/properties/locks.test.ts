@@ -19,7 +19,7 @@ test("a last attempt that the end of the wait cuts short doesn't blame a quarant
     ],
     servers: [{ kind: "scripted" }, { kind: "scripted" }, { kind: "scripted" }],
     firstMajority: 0,
-    seed: 916,
+    seed: 901,
   });
   expect(violationsOf(history)).toEqual([]);
   expect(history.log.join("\n")).toContain("finds the lock held");

@@ -11,7 +11,7 @@ export const detachCases: readonly RecipeCase[] = [
       const [web, worker, next] = [await hosts.locker(), await hosts.locker(), await hosts.locker()];
       const key = `${hosts.prefix}order`;
       const lease = await web.acquire(key, { ttlMs: TTL_MS, keepAlive: false });
-      const text = await lease.detach();
+      const text = await lease.detach({ mayEndEarly: true });
       await web.close();
       expect((await next.admin.inspect(key)).remainingMs).toBeGreaterThan(0.9 * TTL_MS);
 

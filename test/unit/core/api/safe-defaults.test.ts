@@ -1,4 +1,5 @@
 /** The rules that protect ordinary application code, each against every kind of lock that it applies to. */
+import { once } from "node:events";
 import { inspect } from "node:util";
 import { runInNewContext } from "node:vm";
 import { describe, expect, test } from "vitest";
@@ -113,6 +114,14 @@ describe.each(Object.entries(MANUAL))("a lease from %s", (_, acquire) => {
     expect(warnings()).toEqual(expected);
   });
 
+  test("doesn't delay close, which reports it", async () => {
+    const { locker, wait, lasting } = await setUp();
+    await wait(acquire(locker));
+    const closing = locker.close();
+    expect(await lasting(closing)).toBe(0);
+    expect((await closing).unreleased[0]).toMatchObject({ state: "held" });
+  });
+
   test("lets its holder take more locks during a drain", async () => {
     const { locker, wait } = await setUp();
     const lease = await wait(acquire(locker));
@@ -213,7 +222,7 @@ describe.each(Object.entries({ ...LOCKS, ...LEADER }))("a function under %s", (_
     running.catch(() => undefined);
     await time.advance(1_000);
 
-    expect(await lasting(locker.close())).toBe(0);
+    expect(await lasting(locker.close())).toBeCloseTo(1_000, -1);
     expect(held?.signal.reason).toMatchObject({ code: "LEASE_LOST", reason: "closed" });
     expect((await wait(locker.close())).unreleased).not.toEqual([]);
     await time.advance(4 * MINUTE_MS);
@@ -221,6 +230,23 @@ describe.each(Object.entries({ ...LOCKS, ...LEADER }))("a function under %s", (_
 
     expect((await error(running)).code).toBe(kind === LEADER["runAsLeader"] ? "CLOSED" : "LEASE_LOST");
     expect([await lockedKeys(), await atRest()]).toEqual([[], true]);
+  });
+
+  test("that obeys its signal has ended and released its lock by the time close resolves", async () => {
+    const { locker, wait, time, lockedKeys } = await setUp();
+    let hasEnded = false;
+    const call = kind(locker, {}, async ({ signal }) => {
+      await once(signal, "abort");
+      await time.sleep(200);
+      hasEnded = true;
+    });
+    call().catch(() => undefined);
+    await time.advance(1_000);
+
+    const closedAtMs = time.trueMs();
+    const { unreleased } = await wait(locker.close());
+    expect(time.trueMs() - closedAtMs).toBeLessThan(250);
+    expect([hasEnded, unreleased, await lockedKeys()]).toEqual([true, [], []]);
   });
 
   test("can take every kind of lock during a drain", async () => {

@@ -160,6 +160,41 @@ test("a call that is aborted before its callback starts leaves no hold", async (
   expect(await isHeldAt(5_000)).toBe(false);
 });
 
+test.for([2_000, 600_000])(
+  "close gives back a hold of %i ms whose callback hasn't started",
+  async (minHoldMs) => {
+    let cutShort = 0;
+    for (let closeAtMs = 5; closeAtMs < 400; closeAtMs += 10) {
+      const { stage, locker, links, isHeldAt } = await setUp();
+      for (const [i, ms] of [20, 20, 150].entries()) links[i]?.setDelay({ toMs: [ms, ms], backMs: [ms, ms] });
+      let hasStarted = false;
+      locker.tryWithLock("k", { minHoldMs }, () => (hasStarted = true)).catch(noWork);
+      await stage.time.advance(closeAtMs);
+
+      await stage.wait(locker.close());
+      // The process exits.
+      for (const link of links) link.kill();
+      expect(await isHeldAt(1_900), `closed after ${closeAtMs} ms`).toBe(hasStarted);
+      if (!hasStarted) cutShort++;
+    }
+    expect(cutShort).toBeGreaterThan(3);
+  },
+);
+
+test("close gives the hold back in whichever microtask before the callback it is called", async () => {
+  for (let hops = 0; hops < 40; hops++) {
+    const { stage, locker, isHeldAt } = await setUp();
+    let [hasStarted, closing] = [false, Promise.resolve<unknown>(undefined)];
+    locker.on("acquired", () => {
+      for (let i = 0; i < hops; i++) closing = closing.then(noWork);
+      closing = closing.then(() => locker.close());
+    });
+    await stage.wait(locker.tryWithLock("k", { minHoldMs: 2_000 }, () => (hasStarted = true)).catch(noWork));
+    await stage.wait(closing);
+    expect(await isHeldAt(1_000), `closed after ${hops} microtasks`).toBe(hasStarted);
+  }
+});
+
 test("a call whose lease expires before its callback starts leaves no hold", async () => {
   const { stage, locker, links, process, isHeldAt } = await setUp();
   links[2]?.setDelay({ toMs: [300, 300], backMs: [300, 300] });

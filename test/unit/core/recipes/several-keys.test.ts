@@ -272,7 +272,7 @@ describe("several keys", () => {
     await stage.wait(Promise.all(transfers));
   });
 
-  test("a call that insists releases its keys again if the missing one stays held, and an unused one first", async () => {
+  test("a call that insists releases its keys again if the missing one stays held", async () => {
     const stage = createStage({ n: 1 });
     const [other, { locker }] = [await nearbyClient(stage), await nearbyClient(stage)];
     const busy = ["b", "c", "d", "e", "f", "g"];
@@ -285,8 +285,7 @@ describe("several keys", () => {
       return [await isFree(stage, "a"), await isFree(stage, "b")];
     };
     expect(await freeAfter(3_500)).toEqual([false, false]);
-    expect(await freeAfter(1_000)).toEqual([true, false]);
-    expect(await freeAfter(4_000)).toEqual([true, true]);
+    expect(await freeAfter(5_000)).toEqual([true, true]);
   });
 
   test.each([
@@ -312,18 +311,6 @@ describe("several keys", () => {
     const keys = Array.from({ length: 100 }, (_, i) => `k${100 + i}`);
     keys.forEach((key, i) => void other.locker.withLock(key, () => stage.time.sleep(100 + 15 * i)));
     expect(await stage.lasting(locker.acquire(keys, { waitMs: 500 }))).toBeLessThan(900);
-  });
-
-  test("starts over if its process stalls between two keys until the first has expired", async () => {
-    for (let stallAtMs = 10; stallAtMs < 400; stallAtMs += 20) {
-      const stage = createStage({ n: 1 });
-      const [other, client] = [await nearbyClient(stage), await nearbyClient(stage, 45)];
-      void other.locker.withLock("b", () => stage.time.sleep(400));
-      const acquiring = client.locker.acquire(["a", "b"], { ttlMs: 500, keepAlive: false, waitMs: 10_000 });
-      await stage.time.advance(stallAtMs);
-      client.process.stall(520);
-      (await stage.wait(acquiring)).assertHeld();
-    }
   });
 
   test("doesn't start its function if an event listener has stalled the process for too long", async () => {

@@ -183,7 +183,7 @@ test("a hung backend that no call waits for isn't voting once its vote would be 
   await stage.time.advance(1_900);
   expect(state()).toBe("voting");
   await stage.time.advance(100);
-  expect(state()).toBe("unknown");
+  expect(state()).toBe("faulty");
 });
 
 test("an outage is reported again when its cause turns out to need an operator", async () => {

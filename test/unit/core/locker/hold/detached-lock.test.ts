@@ -2,8 +2,9 @@
 import { inspect } from "node:util";
 import { describe, expect, test } from "vitest";
 import type { Lease } from "../../../../../src/index.js";
+import { fc } from "../../../../tools/fast-check.js";
 import { BOB } from "../../../../tools/kit.js";
-import { startedStage, type ClientOptions } from "../stage.js";
+import { createStage, startedClient, startedStage, type ClientOptions } from "../stage.js";
 
 const TTL_MS = 20_000;
 const KEY = "order 42\n☕";
@@ -11,6 +12,8 @@ const KEY = "order 42\n☕";
 async function setUp(options: ClientOptions = {}, ttlMs = TTL_MS) {
   const holder = await startedStage(options);
   const { stage, locker } = holder;
+  // The first attempt of each second asks all members.
+  await stage.wait(locker.withLock("(all)", { ttlMs }, () => undefined));
   const lease = await stage.wait(locker.acquire(KEY, { ttlMs, keepAlive: false }));
   const copies = async (): Promise<number> => (await stage.owners(KEY)).filter(Boolean).length;
   return { ...holder, ...stage, lease, copies };
@@ -101,6 +104,85 @@ describe("detach", () => {
       const { code, message } = await error(call());
       expect([code, message]).toEqual(["INVALID_OPTION", expect.stringMatching(/keepAlive: false/)]);
     }
+  });
+});
+
+describe("a lock that outlasts maxValidityMs", () => {
+  const HOUR_MS = 3_600_000;
+
+  async function onServers(durable: readonly number[], { n = 3, ttlMs = HOUR_MS } = {}) {
+    const stage = createStage({ n, durable, inProcess: false });
+    const client = stage.client();
+    await stage.wait(client.locker.admin.bootstrap());
+    const lease = await stage.wait(client.locker.acquire(KEY, { ttlMs, keepAlive: false }));
+    return { ...client, ...stage, stage, lease };
+  }
+
+  test.for([[], [0]])(
+    "is not detached unless a majority of the backends is durable (%j)",
+    async (durable) => {
+      const { lease, error, wait } = await onServers(durable);
+      expect(await error(lease.detach())).toMatchObject({
+        code: "INVALID_OPTION",
+        option: "mayEndEarly",
+        message: expect.stringMatching(/you still hold it.*b2, b3 could free it early/) as unknown,
+      });
+      expect(await wait(lease.release())).toBe("released");
+    },
+  );
+
+  test("is detached there if its holder accepts an early end", async () => {
+    const { lease, wait } = await onServers([]);
+    expect(await wait(lease.detach({ mayEndEarly: true }))).toBeTypeOf("string");
+  });
+
+  test("is detached there once a quarantine would outlast what is left of it", async () => {
+    const { lease, time, wait } = await onServers([], { ttlMs: 90_000 });
+    await time.advance(31_000);
+    expect(await wait(lease.detach())).toBeTypeOf("string");
+  });
+
+  test("is not detached if too few of the durable backends confirm it", async () => {
+    const { lease, links, error, wait } = await onServers([0, 1]);
+    links[1]?.hang();
+    const { code, message } = await error(lease.detach());
+    expect([code, message]).toEqual(["NO_QUORUM", expect.stringContaining("missing: b2")]);
+    links[1]?.resume();
+    expect(await wait(lease.detach())).toBeTypeOf("string");
+  });
+
+  test.for([{ mayEndEarly: "yes" }, { mayEndEarlier: true }, null])(
+    "refuses the options %j",
+    async (options) => {
+      const { lease, error } = await onServers([0, 1]);
+      expect((await error(lease.detach(options as never))).code).toBe("INVALID_OPTION");
+      lease.assertHeld();
+    },
+  );
+
+  test("once detached, survives a restart of every server, whichever were away at the time", async () => {
+    const members = fc.subarray([0, 1, 2, 3, 4]);
+    let detached = 0;
+    const survives = async (durable: number[], away: number[]): Promise<void> => {
+      const stage = createStage({ n: 5, durable, inProcess: false });
+      await stage.wait(stage.client().locker.admin.bootstrap());
+      const [{ locker, links }, rival] = [await startedClient(stage), await startedClient(stage)];
+      for (const index of away.slice(0, 2)) links[index]?.kill();
+      const lease = await stage.wait(locker.acquire(KEY, { ttlMs: HOUR_MS, keepAlive: false }));
+      if ((await stage.wait(lease.detach().catch(() => undefined))) === undefined) return;
+
+      detached++;
+      for (const [index, backend] of stage.memoryBackends.entries()) {
+        if (!durable.includes(index)) backend.restart("lost");
+        await stage.wait(rival.locker.withLock("other", { waitMs: 100_000 }, () => stage.time.sleep(70_000)));
+      }
+      // A server that is out of reach can't refuse.
+      for (const index of durable.filter((each) => !away.includes(each)).slice(0, 2))
+        rival.links[index]?.kill();
+      expect(await stage.wait(rival.locker.tryAcquire(KEY).catch(() => undefined))).toBeUndefined();
+    };
+    await fc.assert(fc.asyncProperty(members, members, survives), { numRuns: 40 });
+    expect(detached).toBeGreaterThan(2);
   });
 });
 

@@ -404,6 +404,7 @@ test.each([30, 100, 1_000])(
       if (ms % 200 === 0) tries.push(locker.tryAcquire("key").then(() => stage.time.trueMs() - calledAt));
       await stage.time.advance(25);
     }
-    expect(Math.max(...(await stage.wait(Promise.all(tries))))).toBeLessThan(500);
+    // A try may need a second round trip, after an aborted attempt has given its votes back.
+    expect(Math.max(...(await stage.wait(Promise.all(tries))))).toBeLessThan(600);
   },
 );

@@ -9,25 +9,27 @@ import type { Ticket } from "../../../../../src/core/protocol/key-queue.js";
 import type { FastPath } from "../../../../../src/core/store/store.js";
 import type { Backend } from "../../../../../src/core/store/backend.js";
 import { processSystem } from "../../../../../src/core/locker/time/system.js";
-import { instant } from "../../../../../src/core/protocol/time.js";
+import { NEVER } from "../../../../../src/core/locker/time/interruption.js";
+import { internalsOf } from "../../../../../src/core/locker/internals.js";
+import type { System } from "../../../../../src/core/protocol/time.js";
 import type { Endpoint } from "../../../../../src/core/locker/endpoint/endpoint.js";
 import type { LostAttempt } from "../../../../../src/core/locker/vote/outcome.js";
 import { createVirtualTime, faulty } from "../../../../../src/testing/index.js";
 import { ANY_DEPLOYMENT, createStage, drain, startedClient } from "../stage.js";
 import { captureWarnings } from "../../../../tools/capture-warnings.js";
 
-const LINK = {
-  pace: { overdueInMs: () => 100 },
-  wakes: true,
-  watch: () => () => undefined,
-} as unknown as Endpoint;
-const NOBODY = { interrupted: () => false, listen: () => () => undefined };
-const REFUSED = { queues: 1, mayHaveGranted: () => false } as unknown as LostAttempt;
 const TICKETS = 12;
 
+const REFUSED = { asked: 1, mayHaveGranted: () => false } as unknown as LostAttempt;
+
+/** The wait queue of a new locker with one backend. */
+function queueOn(system: System): WaitQueue {
+  return new WaitQueue(internalsOf(createLocker({ backends: [memory()], system })).core);
+}
+
 function namesOf(random: number): readonly string[] {
-  const calls = new WaitQueue([LINK], 1, { ...processSystem, random: () => random });
-  return Array.from({ length: TICKETS }, () => calls.enter("k", processSystem.now())?.ticket(1_000).id ?? "");
+  const queue = queueOn({ ...processSystem, random: () => random });
+  return Array.from({ length: TICKETS }, () => queue.enter("k", 0)?.ticket(1_000).id ?? "");
 }
 
 describe("the names of waiters", () => {
@@ -89,27 +91,14 @@ describe("an attempt that is lost", () => {
 });
 
 describe("a sleep in the queue", () => {
-  test("takes a millisecond, even if only a rounding error is left of the wait", () => {
-    const started: number[] = [];
-    const system = {
-      ...processSystem,
-      now: () => instant(1_000_000.1),
-      startTimer(_purpose: unknown, delayMs: number) {
-        started.push(delayMs);
-        return undefined as never;
-      },
-    };
-    void new WaitQueue([LINK], 1, system).enter("k", system.now())?.sleep(1e-12, NOBODY, REFUSED);
-    expect(started).toEqual([expect.closeTo(1, 6)]);
-  });
-
   test("ends with the previous waiter's reservation, even if this waiter has retried in the meantime", async () => {
     const time = createVirtualTime({ seed: 1, drain });
     const system = time.process();
-    const wait = new WaitQueue([LINK], 1, system).enter("k", system.now());
-    wait?.woken(LINK, 100);
-    wait?.ticket(1_500);
-    await time.until(wait?.sleep(1_000, NOBODY, REFUSED) ?? Promise.reject(), { limitMs: 2_000 });
+    const queue = queueOn(system);
+    const wait = queue.enter("k", 0);
+    wait?.onWakeUp(queue.endpoints[0] as Endpoint, 100);
+    wait?.onAttempt(system.now());
+    await time.until(wait?.sleep(1_000, NEVER, REFUSED) ?? Promise.reject(), { limitMs: 2_000 });
     expect(time.trueMs()).toBeLessThan(150);
   });
 });

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import type { Backend, Locker } from "../../../../../src/index.js";
 import type { Store } from "../../../../../src/core/store/store.js";
-import { createStage, startedClient, type Stage } from "../stage.js";
+import { createStage, startedClient, type ClientOptions, type Stage } from "../stage.js";
 
 const TTL_MS = 10_000;
 
@@ -29,10 +29,10 @@ function withQueue({ memoryBackends, time }: Stage, index: number) {
 }
 
 /** The first backend has a queue. */
-async function setUp() {
+async function setUp(options: ClientOptions = {}) {
   const stage = createStage();
   const slow = withQueue(stage, 0);
-  const client = await startedClient(stage, { ttlMs: TTL_MS });
+  const client = await startedClient(stage, { ttlMs: TTL_MS, ...options });
   const { locker, events } = client;
 
   let keys = 0;
@@ -71,15 +71,13 @@ test("the same goes for a locker that only renews its leases", async () => {
   expect(slow.longestWaitMs).toBeLessThan(TTL_MS);
 });
 
-test.for([0, 300, 5_000])(
-  "a backend whose reads are in time, but whose votes take two of them, is reported (locks of %d ms)",
-  async (holdMs) => {
-    const { links, lockFor, warnings, state } = await setUp();
-    links[0]?.setDelay({ toMs: [750, 750], backMs: [750, 750] });
-    await lockFor(10_000, holdMs);
-    expect([warnings(), state()]).toEqual([["BACKEND_NOT_VOTING b1"], "faulty"]);
-  },
-);
+// A shorter lock is released before that backend's write, which then has no vote to be late with.
+test("a backend whose reads are in time, but whose votes take two of them, is reported", async () => {
+  const { links, lockFor, warnings, state } = await setUp();
+  links[0]?.setDelay({ toMs: [750, 750], backMs: [750, 750] });
+  await lockFor(10_000, 5_000);
+  expect([warnings(), state()]).toEqual([["BACKEND_NOT_VOTING b1"], "faulty"]);
+});
 
 test("a backend that is a little slower than the others is not, although it never gets to grant a lock", async () => {
   const { links, lockFor, warnings } = await setUp();
@@ -182,9 +180,10 @@ test("a stall of this process is not blamed on the backend whose reply is unread
 });
 
 test("no backend is left out if the others are almost as slow", async () => {
-  const { links, lockFor, events } = await setUp();
+  const { links, lockFor, events } = await setUp({ waitMs: 30_000 });
   for (const [i, ms] of [1_300, 1_500, 1_500].entries())
     links[i]?.setDelay({ toMs: [0, 0], backMs: [ms, ms] });
   await lockFor(20_000, 3_000);
-  expect(events("backendError")).toEqual([]);
+  const votes = events("acquired").flatMap((event) => event.votes);
+  expect([votes.length, votes.filter(({ code }) => code === "BACKEND_UNRESPONSIVE")]).toEqual([600, []]);
 });
