@@ -259,7 +259,8 @@ async function theirPermitsTaken(newPeer, { permits, taken }) {
 /** The locks are detached, so that nothing renews them during the measurement. */
 async function withLocksTaken(newLocker, count) {
   const locker = await newLocker();
-  const take = async () => (await locker.acquire(newKey(), { ttlMs: LONG_MS, keepAlive: false })).detach({ mayEndEarly: true });
+  const take = async () =>
+    (await locker.acquire(newKey(), { ttlMs: LONG_MS, keepAlive: false })).detach({ mayEndEarly: true });
   for (let taken = 0; taken < count; taken += 100) await all(100, take);
   return locker;
 }

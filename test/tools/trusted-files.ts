@@ -40,8 +40,8 @@ export const CORE: readonly { readonly files: Files; readonly duty: string }[] =
   },
   {
     files: {
-      "core/locker/vote": "attempt round extend replicated-lock release",
-      "core/locker/endpoint": "endpoint endpoint-set vote-report",
+      "core/locker/vote": "attempt extend replicated-lock release",
+      "core/locker/endpoint": "round endpoint endpoint-set vote-report",
     },
     duty: "Read the clock before the first request, count each server once, and never release a lock that is in use.",
   },
@@ -56,7 +56,7 @@ export const CORE: readonly { readonly files: Files; readonly duty: string }[] =
   {
     files: {
       "core/locker/hold":
-        "held-leases held-lease lease-expiry lease-renewal lease-errors renewer run-under callback-scope returned-work",
+        "held-leases held-lease lease-with lease-errors renewer run-under callback-scope returned-work",
     },
     duty: "Never revive a lease, abort its signal in time, and release it only after the callback has returned.",
   },
@@ -67,8 +67,9 @@ export const CORE: readonly { readonly files: Files; readonly duty: string }[] =
   {
     files: {
       "core/api": "quorum-locker",
-      "core/locker/wait": "acquire",
-      "core/locker": "create-core short-hash",
+      "core/locker/wait": "call acquire",
+      "core/locker": "create-core locker-engine short-hash",
+      "core/recipes": "acquire-keys",
     },
     duty: "Connect the parts above, and give each won attempt to one caller.",
   },
@@ -94,7 +95,7 @@ export const FEATURES: readonly { readonly name: string; readonly files: Files; 
       "core/recipes": "*",
       "core/protocol": "hold job-state",
       "core/locker/wait": "local-queue wait",
-      "core/locker/hold": "detached-lock",
+      "core/locker/hold": "detached-lock several-keys",
       "core/runtime": "async-context",
     },
     duty: "Build them from exclusive locks, and share a lease only where the kind allows that.",
@@ -134,7 +135,6 @@ export const UNTRUSTED: readonly { readonly name: string; readonly files: Files;
       files: {
         "core/locker/wait": "*",
         "core/locker/time": "*",
-        "core/locker/vote": "straggler-wait",
         "core/locker/query": "await-connections stored-settings read-locks",
         "core/locker/servers": "first-contact",
         "core/options": "retry",
@@ -147,8 +147,8 @@ export const UNTRUSTED: readonly { readonly name: string; readonly files: Files;
     {
       name: "hedging, health and load shedding",
       files: {
-        "core/locker/vote": "fan-out hedging orphan-check",
-        "core/locker/endpoint": "health lag-watch pace",
+        "core/locker/vote": "hedging orphans",
+        "core/locker/endpoint": "health pace",
         "core/batching": "limiter event-loop",
         "core/store": "connectivity",
       },
@@ -158,7 +158,7 @@ export const UNTRUSTED: readonly { readonly name: string; readonly files: Files;
     {
       name: "retries and exits",
       files: {
-        "core/locker/endpoint": "retry-queue exit-delay",
+        "core/locker/endpoint": "retry-queue",
         "core/store": "backend-errors",
         "core/runtime": "process-refs",
       },
@@ -187,7 +187,7 @@ export const UNTRUSTED: readonly { readonly name: string; readonly files: Files;
         "core/api": "*",
         "core/admin": "admin inspect-lock",
         "core/options": "calls call-kinds checks",
-        "core/locker/hold": "internals",
+        "core/locker": "internals",
         "operator/cli": "*",
         "operator/dashboard": "*",
       },
@@ -196,7 +196,12 @@ export const UNTRUSTED: readonly { readonly name: string; readonly files: Files;
     },
     {
       name: "test helpers, types and entry points",
-      files: { testing: "*", ".": "index adapter", "core/admin": "index", "core/locker": "core lease parts" },
+      files: {
+        testing: "*",
+        ".": "index adapter",
+        "core/admin": "index",
+        "core/locker": "core engine lease parts",
+      },
       worst: "Nothing.",
     },
   ];

@@ -61,7 +61,7 @@ describe.each(DURABLE)("on %s", (store) => {
     [{ commitMs: 400 }, {}],
     [{ commitMs: 800 }, {}],
     [{ commitMs: 1_500 }, PATIENT],
-    [{ roundTripMs: 150 }, PATIENT],
+    [{ roundTripMs: 150 }, {}],
   ])("%o fails no call, and costs no lease", async (slowdown, changes) => {
     const { slowRate, ...outcome } = await run(store, slowdown, changes);
     expect(outcome).toMatchObject({ failedCalls: 0, lostLeases: 0 });
@@ -98,14 +98,10 @@ describe.each(DURABLE)("on %s", (store) => {
   test.each<Slowdown>([{ commitMs: 400 }, { roundTripMs: 150 }])(
     "300 calls at once get their locks within 30 seconds of %o, and other calls are served",
     async (slowdown) => {
-      const { burstWaitsMs, failedCalls, longestFirstWaitMs } = await run(store, slowdown, {
-        ...PATIENT,
-        burst: 300,
-      });
+      const { burstWaitsMs, failedCalls, longestFirstWaitMs } = await run(store, slowdown, { burst: 300 });
       expect(burstWaitsMs.filter((ms) => ms < 30_000)).toHaveLength(300);
       expect(failedCalls).toBe(0);
-      // A route that grows passes for a queue at first.
-      expect(longestFirstWaitMs).toBeLessThan(slowdown.roundTripMs === undefined ? 8_000 : 20_000);
+      expect(longestFirstWaitMs).toBeLessThan(8_000);
     },
   );
 
@@ -170,19 +166,26 @@ describe.each(DEPLOYMENTS)("on $count of $store", ({ store, count }) => {
   });
 });
 
-test.each<[StoreKind, Slowdown]>([
-  ["redis", { roundTripMs: 800 }],
-  ["redis", { roundTripMs: 1_500 }],
-  ["redis", { roundTripMs: 400, jitterMs: 200 }],
-  ["mysql", { roundTripMs: 700 }],
-])(
-  "a host on %s is no longer throttled a minute after its route has grown to %o",
-  async (store, slowdown) => {
-    const { slowRate } = await run(store, slowdown, { ...BUSY, adaptMs: 60_000 });
-    // Its one connection to MySQL can't serve all of these calls at that distance.
-    expect(slowRate).toBeGreaterThan(store === "mysql" ? 2 * plainRate(700) : 0.9 * BUSY.callsPerSecond);
+test.each<Slowdown>([{ roundTripMs: 800 }, { roundTripMs: 1_500 }, { roundTripMs: 400, jitterMs: 200 }])(
+  "a Redis whose route grows to %o is not taken for overloaded",
+  async (slowdown) => {
+    const { slowRate } = await run("redis", slowdown, BUSY);
+    expect(slowRate).toBeGreaterThan(0.9 * BUSY.callsPerSecond);
   },
 );
+
+test("a route that grows to 150 ms doesn't throttle a host on MySQL", async () => {
+  const { slowRate } = await run("mysql", { roundTripMs: 150 }, BUSY);
+  expect(slowRate).toBeGreaterThan(0.9 * BUSY.callsPerSecond);
+});
+
+// Its one connection can't serve all of these calls at that distance.
+test("nor does one that grows to 700 ms", async () => {
+  const changes = { ...BUSY, waitMs: 10_000, slowMs: 20_000 };
+  const outcomes = await overSeeds(5, (seed) => run("mysql", { roundTripMs: 700 }, { ...changes, seed }));
+  const [, , median] = outcomes.map(({ slowRate }) => slowRate).sort((a, b) => a - b);
+  expect(median).toBeGreaterThan(0.5 * BUSY.callsPerSecond);
+});
 
 test("a route whose delay varies between 400 and 800 ms is not taken for a queue", async () => {
   const { slowRate } = await run(
@@ -196,15 +199,12 @@ test("a route whose delay varies between 400 and 800 ms is not taken for a queue
 describe.each(["mongodb", "durable redis"] as const)(
   "on a server like %s whose reads wait for its commits",
   (store) => {
-    test.each([400, 800, 1_500])(
-      "commits of %i ms are not taken for an overload for long",
-      async (commitMs) => {
-        const changes = { ...BUSY, holderTtlMs: undefined, adaptMs: 60_000 };
-        const { slowRate, lostLeases } = await run(store, { commitMs, readsWait: true }, changes);
-        expect(slowRate).toBeGreaterThan(0.9 * BUSY.callsPerSecond);
-        expect(lostLeases).toBe(0);
-      },
-    );
+    test.each([400, 800, 1_500])("commits of %i ms are not taken for an overload", async (commitMs) => {
+      const changes = { ...BUSY, holderTtlMs: undefined };
+      const { slowRate, lostLeases } = await run(store, { commitMs, readsWait: true }, changes);
+      expect(slowRate).toBeGreaterThan(0.9 * BUSY.callsPerSecond);
+      expect(lostLeases).toBe(0);
+    });
   },
 );
 

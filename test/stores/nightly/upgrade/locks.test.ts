@@ -114,7 +114,9 @@ function itSharesServers(store: StoreOfKind, first: Version, second: Version): v
   });
 
   test("a detached lock stays, until the other version releases it", async () => {
-    const text = await (await holder.acquire("detached", { ttlMs: HOUR_MS, keepAlive: false })).detach({ mayEndEarly: true });
+    const text = await (
+      await holder.acquire("detached", { ttlMs: HOUR_MS, keepAlive: false })
+    ).detach({ mayEndEarly: true });
     await expect(rival.acquire("detached", { waitMs: 0 })).rejects.toMatchObject(HELD);
     expect(await rival.releaseDetached(text)).toBe("released");
   });

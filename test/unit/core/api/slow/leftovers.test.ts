@@ -376,8 +376,6 @@ async function lockedKeys(locker: Locker): Promise<readonly string[]> {
 
 /** All leases share one timer, which stops the next time that it finds none. */
 const RENEWAL_TIMER = "core/locker/hold/renewer";
-/** Each endpoint has one of each, which stops the next time that it finds no request. */
-const ENDPOINT_TIMERS = ["core/locker/endpoint/exit-delay", "core/locker/endpoint/lag-watch"];
 /** After an outage, this delivers the releases that the servers have missed. */
 const RETRY_TIMER = "core/locker/endpoint/retry-queue";
 /** A write lock listens to a signal that only it has, so both are collected together. */
@@ -396,9 +394,7 @@ async function expectIdle(
   ).toEqual([]);
 
   const isExpected = (where: string, i: number, all: readonly string[]): boolean =>
-    (where === RENEWAL_TIMER && all.indexOf(where) === i) ||
-    ENDPOINT_TIMERS.includes(where) ||
-    (hasOutage && where === RETRY_TIMER);
+    (where === RENEWAL_TIMER && all.indexOf(where) === i) || (hasOutage && where === RETRY_TIMER);
   expect(
     timers().filter((...each) => !isExpected(...each)),
     "timers",
