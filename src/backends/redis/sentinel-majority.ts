@@ -9,7 +9,6 @@
  * by then the quarantine may have begun. So a confirmation is dated to when the majority was last heard from.
  */
 import type { RedisLike } from "./client.js";
-import { isReplyError } from "./faults.js";
 
 /** Another Sentinel of the group, as the one that was asked sees it. */
 export interface Peer {
@@ -23,9 +22,9 @@ export interface Peer {
 }
 
 export type Majority =
-  /** `confirmsForMs` counts from the request. `peers` is undefined if the Sentinel won't list them. */
-  | { readonly kind: "reached"; readonly confirmsForMs: number; readonly peers: readonly Peer[] | undefined }
-  | { readonly kind: "lost"; readonly peers: readonly Peer[] | undefined };
+  /** `confirmsForMs` counts from the request. */
+  | { readonly kind: "reached"; readonly confirmsForMs: number; readonly peers: readonly Peer[] }
+  | { readonly kind: "lost"; readonly peers: readonly Peer[] };
 
 /** Sentinels ping each other every second, so a peer that is silent for this long has missed a ping. */
 const MAX_SILENCE_MS = 2_000;
@@ -38,21 +37,16 @@ const HELLO_LAG_MS = 1_000;
 const QUARANTINE_MARGIN_MS = 2_000;
 /** Leaves time to replace a Sentinel that hangs, even if some of the others can't be reached. */
 const MAX_CONFIRMED_MS = 5_000;
-/** For a Sentinel that has no peers, or won't list them. Safe if a failover takes at least a second. */
+/** For a Sentinel that has no peers. Safe if a failover takes at least a second. */
 const BARE_CONFIRMED_MS = 1_000 + QUARANTINE_MARGIN_MS;
 
-/** Asks a Sentinel whether it reaches a majority of the group's Sentinels, including itself. */
+/**
+ * Asks a Sentinel whether it reaches a majority of the group's Sentinels, including itself. Rejects if it won't
+ * list its peers, since it may then be the one that is cut off.
+ */
 export async function askForMajority(sentinel: RedisLike, group: string): Promise<Majority> {
-  const listed = await sentinel.call("SENTINEL", "SENTINELS", group).catch(keepReplyError);
-  if (Array.isArray(listed)) return majorityOf(listed.map(peerOf));
-
-  // The ACL may forbid either command. If it forbids both, naming the primary is enough. NOQUORUM alone says
-  // too little, because the quorum that is configured may be more than a majority.
-  const checked = await sentinel.call("SENTINEL", "CKQUORUM", group).catch(keepReplyError);
-  const isLost = isReplyError(checked) && /^NOQUORUM.*majority/.test(checked.message);
-  return isLost
-    ? { kind: "lost", peers: undefined }
-    : { kind: "reached", confirmsForMs: BARE_CONFIRMED_MS, peers: undefined };
+  const listed = (await sentinel.call("SENTINEL", "SENTINELS", group)) as readonly (readonly string[])[];
+  return majorityOf(listed.map(peerOf));
 }
 
 function majorityOf(peers: readonly Peer[]): Majority {
@@ -81,9 +75,4 @@ function peerOf(entry: readonly string[]): Peer {
     silentMs: Math.max(ms("last-ok-ping-reply"), ms("last-hello-message") - HELLO_LAG_MS),
     downAfterMs: ms("down-after-milliseconds", BARE_CONFIRMED_MS - QUARANTINE_MARGIN_MS),
   };
-}
-
-function keepReplyError(error: unknown): Error {
-  if (isReplyError(error)) return error;
-  throw error;
 }

@@ -64,8 +64,7 @@ await describeWithServer("redis-7", "a Sentinel URL", () => {
       aclLines: ["user default off", "user locks on >first ~* &* +@all"],
       args: tlsOn(primaryPort).flatMap((line) => `--${line}`.split(" ")),
     });
-    // This user may not ask for the other Sentinels.
-    const watcher = "user watcher on >second +sentinel|get-master-addr-by-name";
+    const watcher = "user watcher on >second +sentinel|get-master-addr-by-name +sentinel|sentinels";
     await sentinel([...tlsOn(sentinelPort), `sentinel monitor main ${IP} ${primaryPort} 2`, watcher], {
       password: "another",
     });
@@ -77,6 +76,26 @@ await describeWithServer("redis-7", "a Sentinel URL", () => {
     await putInService(opened);
     await grant(opened, "k");
     expect(await primary.cli("INFO", "keyspace")).toMatch(/^# Keyspace\s+db3:\S+\s*$/);
+  });
+
+  test.concurrent("with a user who may not list the peers is refused, until it gets the permission that the error names", async ({
+    server,
+    sentinel,
+    backendAt,
+    session,
+  }) => {
+    const user = "user app on >secret +sentinel|get-master-addr-by-name +sentinel|ckquorum";
+    const running = await sentinel([...monitor(await server()), user]);
+    const url = `redis+sentinel://127.0.0.1:${running.port}/main?sentinelUser=app&sentinelPassword=secret`;
+    const opened = session(await backendAt(url));
+    const advice = /on every Sentinel, give its user .*\+sentinel\|sentinels/i;
+    await eventualFault(() => opened.status(), "BACKEND_NO_PERMISSION", advice);
+
+    await running.cli("ACL", "SETUSER", "app", "+sentinel|sentinels");
+    await eventually("connected", () => opened.status());
+
+    await running.cli("ACL", "SETUSER", "app", "-sentinel|sentinels");
+    await eventualFault(() => opened.status(), "BACKEND_NO_PERMISSION", advice);
   });
 
   test.concurrent("has the address of the application's client", async ({ backendAt }) => {

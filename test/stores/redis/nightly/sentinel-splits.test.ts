@@ -40,10 +40,7 @@ const test = plainTest
       }),
   });
 
-function via(
-  listed: readonly Port[],
-  options: Pick<RedisOptions, "natMap" | "sentinelUsername" | "sentinelPassword"> = {},
-): Backend {
+function via(listed: readonly Port[], options: Pick<RedisOptions, "natMap"> = {}): Backend {
   const sentinels = listed.map(({ port }) => ({ host: HOST, port }));
   return redis(new Redis({ sentinels, name: "main", lazyConnect: true, ...options }));
 }
@@ -119,20 +116,6 @@ await describeWithServer("redis-7", "a group of three Sentinels", () => {
 
     await alone.cli("SENTINEL", "RESET", "main");
     await eventually("connected", () => opened.status());
-  });
-
-  test("tells about its majority through CKQUORUM if it won't list its Sentinels", async ({
-    server,
-    watch,
-    session,
-  }) => {
-    const user = "user app on >secret +sentinel|get-master-addr-by-name +sentinel|ckquorum";
-    const [alone, ...others] = await watch(await server(), 1_000, user);
-    const opened = session(via([alone], { sentinelUsername: "app", sentinelPassword: "secret" }));
-    await putInService(opened);
-
-    await Promise.all(others.map((each) => each.kill()));
-    await eventualFault(() => opened.status(), "BACKEND_NOT_CONNECTED", /majority/);
   });
 
   test.for(["kill", "freeze"] as const)(

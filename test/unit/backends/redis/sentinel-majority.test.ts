@@ -44,13 +44,7 @@ describe("a Sentinel confirms its primary", () => {
     expect(await confirmedMs({ SENTINELS: peers })).toBe(expected);
   });
 
-  const noQuorum = "NOQUORUM 2 usable Sentinels. Not enough available Sentinels to reach the";
-  test.for<[string, unknown, number | "lost"]>([
-    ["succeeds", "OK 3 usable Sentinels", 3_000],
-    ["is denied too", DENIED, 3_000],
-    ["only misses a larger quorum", replyError(`${noQuorum} specified quorum for this master`), 3_000],
-    ["misses a majority", replyError(`${noQuorum} majority and authorize a failover`), "lost"],
-  ])("by CKQUORUM if it won't list its peers, and that %s", async ([, reply, expected]) => {
-    expect(await confirmedMs({ SENTINELS: DENIED, CKQUORUM: reply })).toBe(expected);
+  test("not if it won't list its peers, whatever CKQUORUM says", async () => {
+    await expect(confirmedMs({ SENTINELS: DENIED, CKQUORUM: "OK 3 usable Sentinels" })).rejects.toBe(DENIED);
   });
 });
