@@ -5,7 +5,12 @@
  * Time is left out. One lease is won at any moment and then stays valid, so only a quarantine that starts
  * after that moment bars a server. A client may miss any server, and stop after any write.
  */
-import { changeVerdict, retired, type ChangedServer } from "../../src/core/protocol/list-change.js";
+import {
+  changeVerdict,
+  resolveChange,
+  retired,
+  type ChangedServer,
+} from "../../src/core/protocol/list-change.js";
 import { majority } from "../../src/core/protocol/quorum.js";
 import {
   isSameList,
@@ -16,7 +21,7 @@ import {
   type Stamp,
 } from "../../src/core/protocol/stamp.js";
 
-/** Servers are letters, and a list is a word such as "ABC". */
+/** Servers are letters, and a list is a word such as "ABC". In `changeTo`, "a" is another address of A. */
 export interface Bounds {
   readonly list: string;
   readonly durable?: string;
@@ -24,6 +29,13 @@ export interface Bounds {
   readonly wrong?: string;
   /** The list of `change-servers`, which may be interrupted and repeated any number of times. */
   readonly changeTo?: string;
+  /** The command has `--rename`. */
+  readonly isRenaming?: boolean;
+  /**
+   * New servers that may be loaded from a backup, and the old ones whose backup that is. Nothing shows that
+   * they are copies, and the operator may forget `--remove`.
+   */
+  readonly copies?: Readonly<Record<string, string>>;
   /** How many servers of `list` may lose their data once there is a second list. Default 0. */
   readonly losses?: number;
   /** One client reads one server at a time, and its writes may be delayed for any time. */
@@ -77,7 +89,7 @@ export function search(
   bounds: Bounds,
   isWanted: (world: World, bounds: Bounds) => boolean,
 ): { readonly states: number; readonly history: readonly string[] | undefined } {
-  const names = new Set(bounds.list + (bounds.wrong ?? "") + (bounds.changeTo ?? ""));
+  const names = new Set(bounds.list + (bounds.wrong ?? "") + nameAt(bounds.changeTo ?? ""));
   const start: World = {
     servers: Object.fromEntries([...names].map((name) => [name, {}])),
     isHeld: false,
@@ -106,7 +118,7 @@ export function search(
 
 function keyOf({ servers, remembered, slow, delayed, command, ...rest }: World): string {
   const stamp = (each?: Stamp): string =>
-    each ? `${each.id}${each.isRetired ? `-${each.servers.join("")}` : ""}:${each.founders.join("")}` : "";
+    each ? `${each.id}${each.isRetired ? "-" : "+"}${each.servers.join("")}:${each.founders.join("")}` : "";
   const writes = (all: readonly Write[] = []) =>
     all.map((each) => each.server + stamp(each.stamp) + +each.skipsQuarantine);
   return [
@@ -129,14 +141,20 @@ function* stepsOf(world: World, bounds: Bounds): Generator<Step> {
   for (const list of world.running) yield* promptSteps(world, bounds, list);
   if (bounds.hasSlowClient === true) yield* slowSteps(world, bounds);
   yield* secondListSteps(world, bounds);
+  yield* restores(world, bounds);
   yield* losses(world, bounds);
+}
+
+/** The server that an address leads to. */
+function nameAt(address: string): string {
+  return address.toUpperCase();
 }
 
 // Clients
 
 export function listOf(list: string, { durable = "" }: Bounds): List {
   const servers = list.split("");
-  const count = servers.filter((name) => durable.includes(name)).length;
+  const count = servers.filter((address) => durable.includes(nameAt(address))).length;
   const id = servers.length === 1 ? "single" : list;
   return { id, servers, durable: count, quorum: majority(servers.length), maxValidityMs: 1 };
 }
@@ -147,7 +165,7 @@ function isOwn({ stamp }: Server, list: List): boolean {
 
 /** The servers that would grant the key to a client of this list. */
 export function votersOf({ servers }: World, list: List): readonly string[] {
-  return list.servers.filter((name) => {
+  return list.servers.map(nameAt).filter((name) => {
     const server = servers[name] as Server;
     return isOwn(server, list) && server.isBarred !== true && server.hasLock !== true;
   });
@@ -187,7 +205,8 @@ export function writesOf(
 }
 
 function* promptSteps(world: World, bounds: Bounds, list: string): Generator<Step> {
-  const { quorum, servers } = listOf(list, bounds);
+  const { quorum, servers: addresses } = listOf(list, bounds);
+  const servers = addresses.map(nameAt);
   for (const votes of world.isHeld ? [] : subsets(votersOf(world, listOf(list, bounds)))) {
     if (votes.length !== quorum) continue;
     const locked = votes.map((name) => [name, { ...world.servers[name], hasLock: true }] as const);
@@ -261,10 +280,18 @@ function* secondListSteps(world: World, bounds: Bounds): Generator<Step> {
 
   const next = listOf(changeTo, bounds);
   for (const silent of subsets(Object.keys(world.servers))) {
-    const servers = changedServers(world, bounds, silent);
-    if (changeVerdict(servers, next, { othersAreStopped: false }).kind !== "ready") continue;
+    const isForgotten = ({ isRemoved, hasReplied }: ChangedServer): boolean =>
+      bounds.copies !== undefined && isRemoved && !hasReplied;
+    const servers = changedServers(world, bounds, silent).filter((each) => !isForgotten(each));
+    const { kind } = changeVerdict(servers, next, { othersAreStopped: false });
+    if (kind === "unchanged") {
+      const description = `change-servers finds nothing to change without [${silent.join("")}]`;
+      yield [description, { ...world, running: [list, changeTo] }];
+    }
+    if (kind !== "ready") continue;
+
     const writeTo = ({ address }: ChangedServer, stamp: Stamp): Write => ({
-      server: address,
+      server: nameAt(address),
       stamp,
       skipsQuarantine: false,
     });
@@ -293,20 +320,29 @@ export function changedServers(
   bounds: Bounds,
   silent: readonly string[],
 ): readonly ChangedServer[] {
-  const { changeTo = "" } = bounds;
-  return Object.entries(world.servers).map(([address, stored]) => {
-    const server = silent.includes(address) ? {} : stored;
+  const { changeTo = "", isRenaming = false } = bounds;
+  const found = Object.entries(world.servers).map(([name, { stamp }]) => {
+    const address = changeTo.split("").find((each) => nameAt(each) === name);
     return {
-      address,
-      isRemoved: !changeTo.includes(address),
-      hasReplied: !silent.includes(address),
-      stamp: server.stamp,
-      isOwn: isOwn(server, listOf(changeTo, bounds)),
+      address: address ?? name,
+      isRemoved: address === undefined,
+      hasReplied: !silent.includes(name),
+      stamp: silent.includes(name) ? undefined : stamp,
+      hasSameDurability: true,
     };
   });
+  return resolveChange(found, listOf(changeTo, bounds), { isRenaming });
 }
 
 // Servers
+
+/** The backup predates the lease. */
+function* restores(world: World, { copies = {} }: Bounds): Generator<Step> {
+  for (const [name, original] of world.hasChangeBegun ? [] : Object.entries(copies)) {
+    const { stamp } = world.servers[original] as Server;
+    yield [`${name} is loaded from a backup of ${original}`, reborn(world, name, { stamp })];
+  }
+}
 
 function* losses(world: World, bounds: Bounds): Generator<Step> {
   for (const [name, { stamp }] of Object.entries(world.servers)) {

@@ -23,6 +23,7 @@ const LIST = "src/core/options/list";
 const SERVERS = "src/core/locker/servers/servers";
 const SURVEY = "src/core/locker/servers/survey";
 const EXTEND = "src/core/locker/vote/extend";
+const CHANGE_PLAN = "src/core/admin/change-plan";
 const CHANGE_SERVERS = "src/core/admin/change-servers";
 
 const TWO_HOLDERS = "the lock has two holders";
@@ -149,7 +150,7 @@ export const STAMP_BUGS: readonly StampBug[] = [
   {
     without: "only the stored voters count for a takeover",
     edits: [edit(LIST_CHANGE, "&& !isStoredVoters(old)", "")],
-    incident: "a takeover reaches only one of the stored voters, and a server that was removed from them",
+    incident: "a takeover only reaches a server that was removed from the stored voters",
     harm: TWO_HOLDERS,
   },
   {
@@ -173,16 +174,40 @@ export const STAMP_BUGS: readonly StampBug[] = [
     harm: TWO_HOLDERS,
   },
   {
-    without: "a change of settings keeps the stored addresses",
-    edits: [edit(LIST_CHANGE, "!recognized.every((each) => hasSettingsOf(kept, each))", "false")],
-    incident: "an operator changes a setting through a tunnel, and is interrupted",
-    harm: REFUSED,
+    without: "a stamp at another address only counts if its server is removed or renamed",
+    edits: [edit(LIST_CHANGE, "(isRemoved || isRenamed) &&", "")],
+    incident: "a change moves to copies that nothing gives away",
+    harm: TWO_HOLDERS,
   },
   {
-    without: "a copy of a stamp doesn't count for the server that it came from",
+    without: "a server that may be a copy can't be renamed",
     edits: [edit(LIST_CHANGE, "&& !mayBeCopy", "")],
-    incident: "a change moves to servers that were loaded from backups of the old ones",
+    incident: "a change renames servers that were loaded from backups of the old ones",
     harm: TWO_HOLDERS,
+  },
+  {
+    without: "a refused change leaves a copy recognizable",
+    edits: [edit(CHANGE_PLAN, "checkVerdict(changeOf(found), options);", "")],
+    incident: "a change renames servers that were loaded from backups of the old ones",
+    harm: TWO_HOLDERS,
+  },
+  {
+    without: "a copy of the only server needs a new stamp",
+    edits: [edit(LIST_CHANGE, "isOwn: hasNewList &&", "isOwn:")],
+    incident: "a move to a copy of the only server is interrupted once the original is retired",
+    harm: TWO_HOLDERS,
+  },
+  {
+    without: "one lone server doesn't count for another",
+    edits: [edit(LIST_CHANGE, "old.servers.length > 1 || hasSameServers(stamp, old)", "true")],
+    incident: "a move to a copy of the only server removes that server's predecessor instead",
+    harm: TWO_HOLDERS,
+  },
+  {
+    without: "a renamed server still counts once it has its new stamp",
+    edits: [edit(LIST_CHANGE, "isRenamed && hasNewList && old.isRetired", "false")],
+    incident: "a rename is interrupted when all servers but one have their new stamp",
+    harm: "would keep a quorum",
   },
   {
     without: "a change reaches every new server",

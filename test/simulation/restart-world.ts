@@ -451,15 +451,14 @@ export const INCIDENTS = {
     else await world.contend([a, b, c], PROMPT_MS);
   },
 
-  async "a takeover reaches only one of the stored voters, and a server that was removed from them"(world) {
-    const [a, b, c] = (await world.deploy("DDD")) as Three;
+  async "a takeover only reaches a server that was removed from the stored voters"(world) {
+    // The voters keep their stamps, so that our client can stand in for one of the earlier version.
+    const voters = await world.deploy("DD");
     const [removed] = (await world.deploy("D")) as Three;
-    // B and C keep their stamps, so that our client can stand in for one of the earlier version.
-    await a.storeVoters("d1/4.x/a/a.b.c/2/was:a.b.c.r");
-    await removed.storeVoters("d1/4.x/r/a.b.c/2/was:a.b.c.r");
+    await removed.storeVoters("d1/4.x/r/a.b/2/was:a.b.r");
 
-    if (await world.succeeds(world.change([a], { remove: [removed] })))
-      await competeApart(world, world.newHost([a, b, c], { without: [a] }), world.newHost([a]));
+    if (await world.succeeds(world.change([removed], {})))
+      await competeApart(world, world.newHost(voters), world.newHost([removed]));
   },
 
   async "a takeover meets an interrupted change of the stored voters"(world) {
@@ -503,33 +502,81 @@ export const INCIDENTS = {
     }
   },
 
-  async "an operator changes a setting through a tunnel, and is interrupted"(world) {
-    const servers = await world.deploy("VVD");
+  async "an operator changes a setting through a tunnel"(world) {
+    const servers = await world.deploy(world.pick(["V", "D", "VVD"]));
     const settings = { maxValidityMs: world.pick([TTL_MS / 3, 2 * TTL_MS]) };
-    const options = { ...settings, hasOtherNames: true };
-    await world.silence(await world.hold(servers));
-    const [slow] = servers as Three;
-    const isLast = world.pick([
-      (): boolean => true,
-      ({ isRetired }: Stamp): boolean => (slow.losesStamps = !isRetired),
-    ]);
-    await world.interruptChange(servers, options, isLast);
-    slow.losesStamps = false;
+    if (await world.succeeds(world.change(servers, { ...settings, hasOtherNames: true })))
+      world.wrong.add("the servers expect the tunnel's addresses");
+    await world.contend(servers, PROMPT_MS);
 
-    await world.change(servers, options);
+    await world.change(servers, settings);
     await world.contend(world.newHost(servers, settings), 2 * RECOVERY_MS);
   },
 
-  async "a change moves to servers that were loaded from backups of the old ones"(world) {
-    const old = await world.deploy("VVV");
-    const copies = world.newServers("VVV");
-    for (const [i, copy] of copies.entries()) await copy.loadBackupOf(old[i] as Server);
+  async "a rename is interrupted when all servers but one have their new stamp"(world) {
+    const servers = await world.deploy(world.pick(["VVD", "DDD", "VVVVD"]));
+    const options = { maxValidityMs: world.pick([TTL_MS / 3, TTL_MS]), hasOtherNames: true };
+    await world.silence(await world.hold(servers));
+    const [slow] = servers as Three;
+    slow.onStamp = () => (slow.losesStamps = true);
+    await world.succeeds(world.change(servers, { ...options, rename: true }));
+    await world.time.advance(100);
+    slow.onStamp = () => undefined;
+    slow.losesStamps = false;
+
+    await world.change(servers, { ...options, rename: true });
+    await world.contend(world.newHost(servers, options), RECOVERY_MS);
+    await world.refuse(world.newHost(servers));
+  },
+
+  async "a change moves to copies that nothing gives away"(world) {
+    const old = await world.deploy(world.pick(["D", "DDD"]));
+    const copies = await world.copy(old, { isDetectable: false });
 
     if (await world.succeeds(world.change(copies, {})))
       return competeApart(world, world.newHost(old), world.newHost(copies));
+    await world.silence(await world.hold(old));
+    await world.change(copies, { remove: old });
+    await world.contend(copies, RECOVERY_MS);
+    await world.refuse(world.newHost(old));
+  },
+
+  async "a change renames servers that were loaded from backups of the old ones"(world) {
+    const old = await world.deploy(world.pick(["V", "VVV"]));
+    const copies = await world.copy(old, { isDetectable: true });
+
+    for (const rename of [false, true, true]) {
+      if (await world.succeeds(world.change(copies, { rename })))
+        return competeApart(world, world.newHost(old), world.newHost(copies));
+    }
     await world.change(copies, { remove: old });
     await world.refuse(world.newHost(old));
     await world.contend(copies, RECOVERY_MS);
+  },
+
+  async "a move to a copy of the only server is interrupted once the original is retired"(world) {
+    const old = await world.deploy("D");
+    const copies = await world.copy(old, { isDetectable: false });
+    const [copy] = copies as Three;
+    await world.silence(await world.hold(old));
+    copy.losesStamps = true;
+    await world.succeeds(world.change(copies, { remove: old }));
+    await world.time.advance(100);
+    copy.losesStamps = false;
+
+    await world.change(copies, { remove: old });
+    await world.contend(copies, RECOVERY_MS);
+  },
+
+  async "a move to a copy of the only server removes that server's predecessor instead"(world) {
+    const first = await world.deploy("D");
+    const second = world.newServers("D");
+    await world.change(second, { remove: first });
+    const copies = await world.copy(second, { isDetectable: false });
+
+    if (await world.succeeds(world.change(copies, { remove: first })))
+      await competeApart(world, world.newHost(second), world.newHost(copies));
+    else await world.contend(second, RECOVERY_MS);
   },
 
   async "a change reaches none of the old servers"(world) {
@@ -633,6 +680,7 @@ interface HostOptions extends Pick<LockerOptions, "listId" | "maxValidityMs"> {
 
 interface ChangeOptions extends HostOptions {
   readonly remove?: readonly Server[];
+  readonly rename?: boolean;
 }
 
 class World {
@@ -773,11 +821,22 @@ class World {
     for (const server of servers) server.onStamp = () => undefined;
   }
 
-  #startChange(next: readonly Server[], { remove = [], ...options }: ChangeOptions) {
+  #startChange(next: readonly Server[], { remove = [], rename, ...options }: ChangeOptions) {
     const host = this.newHost(next, options);
     const links = remove.map((server) => this.#link(server, host.system, options));
-    const done = host.locker.admin.changeServers({ remove: links, force: true });
+    const done = host.locker.admin.changeServers({ remove: links, rename, force: true });
     return { operator: { ...host, links: [...host.links, ...links] }, done };
+  }
+
+  /** New servers of the same kinds, each loaded from a backup of its original. */
+  async copy(
+    originals: readonly Server[],
+    how: { readonly isDetectable: boolean },
+  ): Promise<readonly Server[]> {
+    const kinds = originals.map(({ backend }) => (backend.capabilities.durable ? "D" : "V"));
+    const copies = this.newServers(kinds.join(""));
+    for (const [i, copy] of copies.entries()) await copy.loadBackupOf(originals[i] as Server, how);
+    return copies;
   }
 
   newServers(kinds: string): readonly Server[] {

@@ -79,10 +79,19 @@ export class RestartingServer {
     };
   }
 
-  async loadBackupOf(other: RestartingServer): Promise<void> {
+  /** Unless it is detectable, the metadata record passes for one that this server has written. */
+  async loadBackupOf(
+    other: RestartingServer,
+    { isDetectable }: { readonly isDetectable: boolean },
+  ): Promise<void> {
     await other.save();
     this.#snapshot = other.#snapshot;
     await this.restartFromSnapshot();
+    if (isDetectable) return;
+
+    const { origin: theirs } = await other.#direct.read([], { mayLockForMs: undefined });
+    const { metadata, origin } = await this.#direct.read([], { mayLockForMs: undefined });
+    await this.#direct.swapMetadata(metadata?.value.replace(theirs, origin) ?? "", metadata?.version, origin);
   }
 
   async restartFromSnapshot(): Promise<void> {

@@ -21,7 +21,10 @@ const MARK = { key: "held", token: 42 };
 /** What follows the incarnation in the metadata record of commit 189970f9, on a lone server. */
 const STORED_VOTERS = "1000 0 874c9809/2.0/7e1d1f9c/7e1d1f9c/1 - 0 1799169875148 length=1022";
 /** What earlier releases have written, by kind of store. */
-const OLDER_SAMPLES: Readonly<Record<string, readonly string[]>> = { mysql: ["mysql-0.1"] };
+const OLDER_SAMPLES: Readonly<Record<string, readonly string[]>> = {
+  mysql: ["mysql-0.1"],
+  redis: ["redis-kept-addresses"],
+};
 
 function itKeepsItsFormat(store: StoreOfKind): void {
   test("writes exactly what its sample shows", async ({ after }) => {

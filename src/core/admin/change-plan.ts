@@ -8,11 +8,12 @@ import { createCore } from "../locker/create-core.js";
 import type { Endpoint } from "../locker/endpoint/endpoint.js";
 import { awaitConnections } from "../locker/query/await-connections.js";
 import { query } from "../locker/query/query.js";
-import { defaultIdOf, stampedAddressOf } from "../options/list.js";
+import { stampedAddressOf } from "../options/list.js";
 import { checkBackend } from "../options/locker.js";
 import { unreachable } from "../protocol/assert.js";
 import {
   changeVerdict,
+  hasStampOf,
   keepsLongLocks,
   listsOn,
   longestValidityMs,
@@ -21,7 +22,7 @@ import {
   type ChangedServer,
   type FoundServer,
 } from "../protocol/list-change.js";
-import { listOf, type List, type Stamp } from "../protocol/stamp.js";
+import { listOf, stampOf, type List, type Stamp } from "../protocol/stamp.js";
 import { isStoredVoters } from "../protocol/stored-voters.js";
 import { quarantineMs } from "../protocol/validity.js";
 import type { Backend, StampReading } from "../store/backend.js";
@@ -48,8 +49,9 @@ export interface ChangeServersOptions {
    */
   readonly force?: boolean | undefined;
   /**
-   * Stamps this locker's addresses, where a change of settings would keep the stored ones. It also takes this
-   * to rename servers whose last change has kept them. Default false.
+   * Confirms that the backends are the very same servers as before, under new addresses that your clients will
+   * use. Never set it for a copy, such as a server that was loaded from a backup: the original would go on
+   * granting locks. Name the original in `remove` instead. Default false.
    */
   readonly rename?: boolean | undefined;
   /** Stops the change, which then rejects with `ABORTED`. Locking stays paused until you repeat the call. */
@@ -71,7 +73,7 @@ export interface ServerList {
 export interface ServerChange {
   /** The lists that the servers were stamped for. There are several after a mistake or an interruption. */
   readonly from: readonly ServerList[];
-  /** A change of settings alone keeps the stored addresses, so you can run it through forwarded ports. */
+  /** This locker's list. Clients need the same addresses, or its id as their `listId`. */
   readonly to: ServerList;
   /** True if an earlier version of quorum-lock has used the servers. Its job records no longer count. */
   readonly isUpgrade: boolean;
@@ -123,7 +125,7 @@ const OPTIONS = optionNames<ChangeServersOptions>({
 
 /** See `Admin.planServerChange`. @internal */
 export function planServerChange(core: Parts, options: ChangeServersOptions): Promise<ServerChange> {
-  return withServers(core, options, { readOnly: true }, (change) => planOf(core, change, options));
+  return withServers(core, options, READ_ONLY, (change) => planOf(core, change, options));
 }
 
 /** Reads all servers, and keeps the removed ones open for as long as `use` takes. @internal */
@@ -138,23 +140,40 @@ export async function withServers<T>(
   const removed = createCore({ ...core.resolved, backends, logger: undefined }, { system: core.system });
   try {
     await Promise.all([core, removed].map((each) => awaitConnections(each, "all", options.signal)));
-    const read = async (endpoint: Endpoint): Promise<FoundServer & Connection> => {
-      const answer = await query(core, endpoint, (session, requester) => session.readStamp(how, requester));
-      const isRemoved = removed.endpoints.includes(endpoint);
-      const server = { endpoint, address: stampedAddressOf(endpoint.backend), isRemoved };
-      if (answer.kind === "reply") return { ...server, ...answer.reply, hasReplied: true, fault: undefined };
-      return { ...server, ...SILENT, fault: answer.error };
-    };
-    const found = await Promise.all([...core.endpoints, ...removed.endpoints].map(read));
+    const next = stampOf(listOf(core.resolved.deployment));
+    const changeOf = (found: readonly (FoundServer & Connection)[]): Change => ({
+      servers: resolveChange(found, next, { isRenaming: options.rename === true }),
+      next,
+    });
 
-    const wanted = listOf(core.resolved.deployment);
-    const isPinned = wanted.id !== defaultIdOf(core.resolved.backends);
-    return await use(resolveChange(found, { ...wanted, isPinned, isRenaming: options.rename === true }));
+    const found = await Promise.all([
+      ...core.endpoints.map((endpoint) => readServer(core, { endpoint, isRemoved: false }, READ_ONLY)),
+      ...removed.endpoints.map((endpoint) => readServer(core, { endpoint, isRemoved: true }, READ_ONLY)),
+    ]);
+    if (how.readOnly) return await use(changeOf(found));
+
+    // The next read may renew the record of a restored server. If we only refused after that, nothing would
+    // show the next command that the server may be a copy.
+    checkVerdict(changeOf(found), options);
+    const current = found.map(async (each) => (each.hasReplied ? readServer(core, each, how) : each));
+    return await use(changeOf(await Promise.all(current)));
   } finally {
     await Promise.all(removed.endpoints.map((endpoint) => endpoint.close()));
   }
 }
 
+async function readServer(
+  core: Parts,
+  { endpoint, isRemoved }: Pick<Server, "endpoint" | "isRemoved">,
+  how: { readonly readOnly: boolean },
+): Promise<FoundServer & Connection> {
+  const answer = await query(core, endpoint, (session, requester) => session.readStamp(how, requester));
+  const server = { endpoint, address: stampedAddressOf(endpoint.backend), isRemoved };
+  if (answer.kind === "reply") return { ...server, ...answer.reply, hasReplied: true, fault: undefined };
+  return { ...server, ...SILENT, fault: answer.error };
+}
+
+const READ_ONLY = { readOnly: true } as const;
 const SILENT = {
   hasReplied: false,
   stamp: undefined,
@@ -186,11 +205,11 @@ function rejectStampless(backends: readonly Backend[]): void {
 /** Throws if the change isn't safe. @internal */
 export async function planOf(
   core: Parts,
-  { servers, next }: Change,
-  { othersAreStopped = false }: ChangeServersOptions,
+  change: Change,
+  options: ChangeServersOptions,
 ): Promise<ServerChange> {
-  rejectDuplicates(servers);
-  const isNeeded = checkVerdict(servers, next, othersAreStopped) === "ready";
+  const { servers, next } = change;
+  const isNeeded = checkVerdict(change, options) === "ready";
   const pauseMs = isNeeded ? quarantineFor(core, longestValidityMs(servers, next)) : 0;
 
   const lists = listsOn(servers);
@@ -223,8 +242,11 @@ async function snapshottingAmong(core: Parts, endpoints: readonly Endpoint[]): P
 
 const IF_YOURS =
   "If they are your old servers, or those whose backups you have loaded, name them with remove (--remove), and make sure that they respond";
+const IF_RENAMED =
+  "Use rename (--rename) only for the very same servers, under addresses that your application will use, and " +
+  "never for a copy or through a tunnel";
 const IF_STOPPED =
-  "If they are switched off permanently, confirm that with othersAreStopped (--others-are-stopped)";
+  "If the old servers are switched off permanently, confirm that with othersAreStopped (--others-are-stopped)";
 /** With `remove`, the command would retire the other deployment's servers. */
 const IF_FOREIGN =
   "If they belong to another application or environment, never remove them. Give this one its own prefix if " +
@@ -233,10 +255,11 @@ const IF_FOREIGN =
 
 /** Throws unless the change is safe. */
 function checkVerdict(
-  servers: readonly Server[],
-  next: List,
-  othersAreStopped: boolean,
+  { servers, next }: Change,
+  { othersAreStopped = false }: ChangeServersOptions,
 ): "ready" | "unchanged" {
+  rejectDuplicates(servers);
+
   const verdict = changeVerdict(servers, next, { othersAreStopped });
   const silent = servers.filter(({ hasReplied }) => !hasReplied);
   const invalid = (option: string, rule: string, value: unknown, why: string): InvalidOptionError =>
@@ -280,23 +303,51 @@ function checkVerdict(
         .filter(({ stamp }) => stamp?.id === old.id)
         .map(({ endpoint }) => endpoint.backend.name);
       const why = `the list on ${formatList(stamped)} (${old.servers.join(", ")}) would keep a quorum of servers that weren't reached`;
-      throw tooFewRemoved(why, IF_YOURS, IF_STOPPED, IF_FOREIGN);
+      throw tooFewRemoved(why, IF_YOURS, ...adviceOnCopies(old, servers), IF_STOPPED, IF_FOREIGN);
     }
     default:
       return unreachable(verdict);
   }
 }
 
+/** Empty unless a server has the stamp of `old` at an address that `old` doesn't name. */
+function adviceOnCopies(old: List, servers: readonly Server[]): readonly string[] {
+  const moved = servers.filter((each) => hasStampOf(old, each) && !old.servers.includes(each.address));
+  const namesOf = (some: readonly Server[]): string =>
+    formatList(some.map(({ endpoint }) => endpoint.backend.name));
+  const unconfirmed = moved.filter(({ isRemoved, isRenamed }) => !isRemoved && !isRenamed);
+  const restored = moved.filter(({ mayBeCopy }) => mayBeCopy === true);
+
+  if (restored.length > 0) {
+    const why = `The data on ${namesOf(restored)} comes from a backup or from before a restart, so it can't pass for the original`;
+    return [why, `${IF_RENAMED}. It doesn't apply here`];
+  }
+  if (unconfirmed.length === 0) return [];
+  return [
+    `The data on ${namesOf(unconfirmed)} was stored under another address, so it may be a copy`,
+    IF_RENAMED,
+  ];
+}
+
+/** SQLite, Consul and ZooKeeper keep their identity in their data. So does a database within one SQL server. */
+const IF_EXACT_COPY =
+  "If one is a copy of the other, don't use rename (--rename). Move to an empty server, or stop all clients " +
+  "of the original permanently, and confirm that with othersAreStopped (--others-are-stopped) instead of removing it";
+
 /**
  * A removed backend may share its server with a new one, as when only the prefix changes. It may
  * also share its incarnation, if the new one has a copy of its data.
  */
 function rejectDuplicates(servers: readonly Server[]): void {
-  for (const [i, { endpoint, identity, isRemoved }] of servers.entries()) {
+  for (const [i, { endpoint, identity, isRemoved, address }] of servers.entries()) {
     const isSame = ({ identity: other }: Server): boolean =>
       other?.serverId === identity?.serverId && (!isRemoved || other?.incarnation === identity?.incarnation);
     const same = identity && servers.slice(0, i).find(isSame);
-    if (same !== undefined) throw new SameBackendError([same.endpoint.backend.name, endpoint.backend.name]);
+    if (same === undefined) continue;
+
+    const names = [same.endpoint.backend.name, endpoint.backend.name] as const;
+    if (!isRemoved || same.isRemoved || same.address === address) throw new SameBackendError(names);
+    throw new SameBackendError(names, "the same server, or have the same data", IF_EXACT_COPY);
   }
 }
 

@@ -5,11 +5,11 @@
  * once, a change from ABC to ABD that is interrupted after A would leave B and C to the old list, and let the
  * new list add D to A.
  */
-import { isSameList, NO_LIST, stampOf, type List, type Stamp } from "./stamp.js";
+import { isSameList, NO_LIST, type List, type Stamp } from "./stamp.js";
 import { isStoredVoters } from "./stored-voters.js";
 
-/** A server of the new list, or one that is being removed. */
-export interface ChangedServer {
+/** A server of the new list, or one that is being removed, as it was read. */
+export interface FoundServer {
   /** In the form of {@link List.servers}. */
   readonly address: string;
   readonly isRemoved: boolean;
@@ -20,107 +20,54 @@ export interface ChangedServer {
    * server that is still running. Default false.
    */
   readonly mayBeCopy?: boolean;
-  /** It votes for the new list already. */
-  readonly isOwn: boolean;
-}
-
-/** A server as it was read, before the new list is known. */
-export interface FoundServer extends Omit<ChangedServer, "isOwn"> {
   /** Its record was written with the durability that the new list gives it. */
   readonly hasSameDurability: boolean;
 }
 
-/** The list that an operator has asked for. */
-export interface WantedList extends List {
-  /** The id is a `listId`, and not a hash of the addresses. */
-  readonly isPinned: boolean;
-  /** The operator has confirmed that clients will use these addresses. */
-  readonly isRenaming: boolean;
+/** A server, and its part in a change. */
+export interface ChangedServer extends FoundServer {
+  /** The operator vouches that it is no copy, although the stored list may know it by another address. */
+  readonly isRenamed: boolean;
+  /** Its stamp names the new list, with the new addresses. It may have been retired since. */
+  readonly hasNewList: boolean;
+  /** It votes for the new list already, and its stamp has the new addresses. */
+  readonly isOwn: boolean;
 }
 
 /**
- * Marks the stamp of a change that has kept the stored addresses. Repeating that command changes no setting,
- * so it would otherwise pass for a rename. It is stored among the founders, which every version copies.
- */
-const KEPT_ADDRESSES = "kept-addresses";
-
-/**
- * Decides which list to stamp, and gives each server the name by which the stamps know it.
+ * Compares each server with the new list.
  *
- * An operator may reach the servers through forwarded ports. If a change of settings stamped those addresses,
- * the application would be refused. So it keeps the stored addresses, and the id that goes with them.
+ * All lists of one server have the same id, so a copy of A votes for its new clients at once. It still needs
+ * a new stamp. Otherwise a change that is interrupted after it has retired A would find nothing left to do,
+ * and the copy would grant a lock that is still valid on A.
  */
 export function resolveChange<Found extends FoundServer>(
   found: readonly Found[],
-  { isPinned, isRenaming, ...wanted }: WantedList,
-): { readonly next: Stamp; readonly servers: readonly (Found & ChangedServer)[] } {
-  const kept = isRenaming ? undefined : listToKeep(found, wanted, isPinned);
-  const next = kept === undefined ? stampOf(wanted) : stampOf(kept, [KEPT_ADDRESSES]);
-  const servers = found.map((each, index) => ({
-    ...each,
-    // We can't tell which stored address is whose, but each server has one, and the rules only count them.
-    address: (isRecognized(each) ? kept?.servers[index] : undefined) ?? each.address,
-    stamp: each.stamp && withVotersNamed(each.stamp, found),
-    isOwn: votesFor(next, each),
-  }));
-  return { next, servers };
+  next: List,
+  { isRenaming }: { readonly isRenaming: boolean },
+): readonly (Found & ChangedServer)[] {
+  return found.map((each) => {
+    const { stamp, isRemoved } = each;
+    const hasNewList = stamp !== undefined && isSameList(stamp, next) && hasSameServers(stamp, next);
+    return {
+      ...each,
+      stamp: stamp && withVotersNamed(stamp, found),
+      isRenamed: isRenaming && !isRemoved,
+      hasNewList,
+      isOwn: hasNewList && votesFor(next, each),
+    };
+  });
 }
 
-/** The wanted settings under the stored id and addresses. Undefined if the operator's addresses apply. */
-function listToKeep(found: readonly FoundServer[], wanted: List, isPinned: boolean): List | undefined {
-  const stored = listUnderOtherNames(found);
-  if (stored === undefined) return undefined;
-
-  const kept = { ...wanted, id: stored.id, servers: stored.servers };
-  const recognized = found.filter(isRecognized);
-  const changesSettings = !recognized.every((each) => hasSettingsOf(kept, each));
-  if (!isPinned)
-    return changesSettings || recognized.some(({ stamp }) => stamp?.founders.includes(KEPT_ADDRESSES))
-      ? kept
-      : undefined;
-
-  // Under a pinned id, a blank server may be a replacement for one that hangs, which needs a new id.
-  return wanted.id === stored.id && (changesSettings || recognized.length === found.length)
-    ? kept
-    : undefined;
-}
-
-/**
- * The list whose servers these are, going by their stamps. Undefined if they have its addresses, or if any
- * server is added or removed.
- */
-function listUnderOtherNames(found: readonly FoundServer[]): List | undefined {
-  const recognized = found.filter(isRecognized);
-  const list = recognized[0]?.stamp;
-  if (list === undefined || isStoredVoters(list) || list.servers.length !== found.length) return undefined;
-  const belongs = ({ stamp }: FoundServer): boolean =>
-    stamp?.id === list.id && stamp.servers.join() === list.servers.join();
-  if (found.some(({ isRemoved }) => isRemoved) || !recognized.every(belongs)) return undefined;
-
-  // A blank server beside stored addresses is a replacement. Behind a tunnel, it has more likely restarted.
-  const renamed = found.filter(({ address }) => !list.servers.includes(address));
-  const isSame = recognized.length === found.length || renamed.length === found.length;
-  return renamed.length > 0 && isSame ? list : undefined;
-}
-
-/**
- * True if its stamp shows which list it belongs to. Suppose D, E and F are loaded from backups of A, B and C.
- * If their stamps passed for those servers under new names, a change would retire the copies, and the old
- * clients would go on locking on A, B and C.
- */
-function isRecognized({ stamp, mayBeCopy = false }: Pick<ChangedServer, "stamp" | "mayBeCopy">): boolean {
-  return stamp !== undefined && stamp.quorum !== NO_LIST && !mayBeCopy;
-}
-
-export function votesFor(list: List, server: Pick<FoundServer, "stamp" | "hasSameDurability">): boolean {
-  return server.stamp?.isRetired === false && hasSettingsOf(list, server);
-}
-
-function hasSettingsOf(
+export function votesFor(
   list: List,
   { stamp, hasSameDurability }: Pick<FoundServer, "stamp" | "hasSameDurability">,
 ): boolean {
-  return stamp !== undefined && isSameList(stamp, list) && hasSameDurability;
+  return stamp?.isRetired === false && isSameList(stamp, list) && hasSameDurability;
+}
+
+function hasSameServers(a: List, b: List): boolean {
+  return a.servers.join() === b.servers.join();
 }
 
 /** Replaces the id of each stored voter that has replied with its address. Other stamps have no such ids. */
@@ -178,11 +125,11 @@ export function isDone({
  */
 function sharesStampWith(next: List, { stamp, isRemoved }: ChangedServer): boolean {
   if (stamp === undefined || stamp.id !== next.id || next.servers.length === 1) return false;
-  return (isRemoved && !stamp.isRetired) || stamp.servers.join() !== next.servers.join();
+  return (isRemoved && !stamp.isRetired) || !hasSameServers(stamp, next);
 }
 
 /** Retired stamps count too, because an interrupted change may have retired too few servers. */
-export function listsOn(servers: readonly ChangedServer[]): readonly List[] {
+export function listsOn(servers: readonly ChangedServer[]): readonly Stamp[] {
   return servers.flatMap(({ stamp }) => (stamp === undefined || stamp.quorum === NO_LIST ? [] : [stamp]));
 }
 
@@ -197,18 +144,36 @@ function isOldListUnknown(servers: readonly ChangedServer[], lists: readonly Lis
   return lists.length === 0 || servers.some(isStranger);
 }
 
-/**
- * True if every quorum of `old` includes a server that has replied. One that has lost its stamp, or has the
- * new one already, is recognized by its address. So is a stored voter, because a server that was removed from
- * the voters has the same record as those that remain.
- */
-export function meetsEveryQuorum(old: List, servers: readonly ChangedServer[]): boolean {
-  const hasStamp = (server: ChangedServer): boolean =>
-    isRecognized(server) && isSameList(server.stamp as Stamp, old) && !isStoredVoters(old);
-  const reached = servers.filter(
-    (each) => each.hasReplied && (hasStamp(each) || old.servers.includes(each.address)),
-  );
+/** True if every quorum of `old` includes a server that has replied. */
+export function meetsEveryQuorum(old: Stamp, servers: readonly ChangedServer[]): boolean {
+  const reached = servers.filter((each) => each.hasReplied && isServerOf(old, each));
   return old.servers.length - reached.length < old.quorum;
+}
+
+/**
+ * A server is recognized by its address, because a stamp may have come with a backup. Suppose D, E and F are
+ * loaded from backups of A, B and C. If they passed for those servers under new names, a change would retire
+ * the copies, and the old clients would go on locking on A, B and C.
+ *
+ * So a stamp at another address only counts if the operator removes or renames that server, and nothing
+ * shows that it may be a copy.
+ */
+function isServerOf(old: Stamp, server: ChangedServer): boolean {
+  const { address, isRemoved, isRenamed, hasNewList, mayBeCopy = false } = server;
+  if (old.servers.includes(address)) return true;
+
+  // An interrupted rename has replaced this server's old stamp, which it only did after retiring enough.
+  if (isRenamed && hasNewList && old.isRetired) return true;
+  return (isRemoved || isRenamed) && hasStampOf(old, server) && !mayBeCopy;
+}
+
+/**
+ * True if the server is one of `old`, or a copy of one. Lists of one server only differ in their address. A
+ * stored voter's record shows nothing, because a server that was removed from the voters has the same one.
+ */
+export function hasStampOf(old: List, { stamp }: ChangedServer): boolean {
+  if (stamp === undefined || !isSameList(stamp, old)) return false;
+  return (old.servers.length > 1 || hasSameServers(stamp, old)) && !isStoredVoters(old);
 }
 
 /**
@@ -229,7 +194,7 @@ export function keepsLongLocks(servers: readonly ChangedServer[], next: List): b
   return (
     lists.length > 0 &&
     !servers.some(({ isRemoved }) => isRemoved) &&
-    lists.every((old) => old.servers.join() === next.servers.join())
+    lists.every((old) => hasSameServers(old, next))
   );
 }
 

@@ -73,8 +73,10 @@ export class MetadataReader {
     return metadataStamped(current, write, { expected: this.#expectedIn(seen), fresh });
   }
 
-  isWrittenHere(metadata: Metadata, seen: Read<unknown>): boolean {
-    return isWrittenHere(metadata, this.#expectedIn(seen));
+  /** Judges the stored record, because the one that {@link read} returns may already be this server's own. */
+  mayBeCopy(seen: Read<unknown>): boolean {
+    const text = seen.metadata?.value;
+    return text !== undefined && !isWrittenHere(this.#parsed(text), this.#expectedIn(seen));
   }
 
   hasSameDurability(metadata: Metadata): boolean {

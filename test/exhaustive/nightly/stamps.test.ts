@@ -10,4 +10,6 @@ itKeepsThePromises([
   { list: "ABC", changeTo: "D", durable: "D" },
   { list: "ABC", changeTo: "ABD" },
   { list: "ABC", changeTo: "ADE", durable: "ABCDE" },
+  { list: "ABC", changeTo: "AD", durable: "ABCD", copies: { D: "B" } },
+  { list: "ABC", changeTo: "abcD", durable: "ABCD", isRenaming: true },
 ]);

@@ -216,27 +216,15 @@ describe("a change", () => {
   });
 
   test.for<ClientOptions>([{ maxValidityMs: 5_000 }, { quorum: 3 }, { restartGuard: "off" }])(
-    "to %o through a tunnel keeps the stored addresses, and can be repeated",
+    "to %o needs no confirmation, and can be repeated",
     async (settings) => {
       const stage = createStage();
       await startedClient(stage);
-      const tunnel = { ...settings, aliases: ABC };
-      const { to } = await change(stage, stage.client(tunnel));
-      expect(to.servers.join(" ")).toBe(OLD);
-
-      for (const listId of [undefined, to.id])
-        expect(await change(stage, stage.client({ ...tunnel, listId }))).toMatchObject({ isNeeded: false });
+      await change(stage, stage.client(settings));
+      expect(await change(stage, stage.client(settings))).toMatchObject({ isNeeded: false });
       await stage.wait(stage.client(settings).locker.acquire("job", { waitMs: QUARANTINE_MS }));
     },
   );
-
-  test("through a tunnel keeps the stored addresses although a server is blank", async () => {
-    const stage = createStage();
-    await startedClient(stage);
-    wipe(stage, [1]);
-    await change(stage, stage.client({ maxValidityMs: 5_000, aliases: ABC }));
-    expect(await stampsOn(stage)).toEqual([OLD, OLD, OLD]);
-  });
 
   test("of a setting and of one server stamps the new address", async () => {
     const stage = createStage({ n: 4 });
@@ -245,21 +233,38 @@ describe("a change", () => {
     expect(await stampsOn(stage)).toEqual([NEW, NEW, OLD, NEW]);
   });
 
-  test("of names and a setting renames the servers if it is told to", async () => {
-    const stage = createStage();
+  test.for<ClientOptions>([{}, { maxValidityMs: 5_000 }])(
+    "of names renames the servers if it is told to, although one is blank: %o",
+    async (settings) => {
+      const stage = createStage();
+      const old = await startedClient(stage);
+      wipe(stage, [1]);
+      const renamed = stage.client({ ...settings, aliases: ABC });
+      await change(stage, renamed, { rename: true });
+      await stage.wait(renamed.locker.acquire("job", { waitMs: QUARANTINE_MS }));
+      expect(await stage.error(old.locker.acquire("other"))).toMatchObject(MISMATCH);
+    },
+  );
+
+  test("of the only server's name stores that name, so that the next change needs no confirmation", async () => {
+    const stage = createStage({ n: 1 });
     await startedClient(stage);
-    const renamed = stage.client({ maxValidityMs: 5_000, aliases: ABC });
-    await change(stage, renamed);
-    await change(stage, renamed, { rename: true });
-    await stage.wait(renamed.locker.acquire("job", { waitMs: QUARANTINE_MS }));
+    await change(stage, stage.client({ aliases: [0] }), { rename: true });
+    const next = stage.client({ aliases: [0], maxValidityMs: 5_000 });
+    expect(await change(stage, next)).toMatchObject({ isNeeded: true });
   });
 
-  test("of names alone renames the servers", async () => {
+  test("of one name among three needs no confirmation, since the other two end the old quorum", async () => {
     const stage = createStage();
-    const old = await startedClient(stage);
-    const renamed = stage.client({ aliases: ABC });
-    await change(stage, renamed);
-    await stage.wait(renamed.locker.acquire("job", { waitMs: QUARANTINE_MS }));
+    const lease = await frozenHolder(stage, stage.client());
+    await change(stage, stage.client({ aliases: [2] }));
+    await expectWaitsFor(stage, lease, stage.client({ aliases: [2] }));
+  });
+
+  test("counts a removed server under another address", async () => {
+    const stage = createStage();
+    const old = await startedClient(stage, { of: [0], aliases: [0] });
+    await change(stage, stage.client({ of: [1] }), { remove: removed(stage, [0]) });
     expect(await stage.error(old.locker.acquire("other"))).toMatchObject(MISMATCH);
   });
 
@@ -360,6 +365,34 @@ describe("a change is refused, and changes no stamp,", () => {
       });
     },
   );
+
+  test.for<[string, number[], ClientOptions]>([
+    ["the only server", [0], { of: [0], aliases: [0] }],
+    ["the only server, in a change of settings", [0], { of: [0], aliases: [0], maxValidityMs: 5_000 }],
+    ["the only server, beside two empty ones", [0], { aliases: [0] }],
+    ["two of three servers", [0, 1, 2], { aliases: [1, 2] }],
+    ["all servers, in a change of settings", [0, 1, 2], { aliases: ABC, maxValidityMs: 5_000 }],
+  ])("if the stored list doesn't name the address of %s, unless it may rename", async ([, of, to]) => {
+    const stage = createStage();
+    await startedClient(stage, { of });
+    await expectRefusal(stage, () => change(stage, stage.client(to)), {
+      ...TOO_FEW,
+      message: expect.stringMatching(
+        /--remove.*may be a copy.*--rename.*very same servers, under addresses that your application will use/,
+      ),
+    });
+    expect(await change(stage, stage.client(to), { rename: true })).toMatchObject({ isNeeded: true });
+  });
+
+  test("if a server is removed that nothing tells from a new one, and says what to do about a copy", async () => {
+    const stage = createStage({ n: 1 });
+    await startedClient(stage);
+    const options = { remove: removed(stage, [0]) };
+    await expectRefusal(stage, () => change(stage, stage.client({ aliases: [0] }), options), {
+      code: "SAME_BACKEND",
+      message: expect.stringMatching(/is a copy.*don't use rename.*--others-are-stopped/),
+    });
+  });
 
   test("if a server is added under the same pinned id, which could later be swapped", async () => {
     const stage = createStage({ n: 4 });

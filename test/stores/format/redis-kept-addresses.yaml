@@ -1,0 +1,18 @@
+# Before you edit this sample, read "Change the stored format" in CONTRIBUTING.md.
+# Commit b4426740f wrote this metadata record, in a change of settings through a forwarded port.
+address: localhost:<port> [0,"ql"]
+data:
+  ql:meta:
+    value: ql1 v.<origin>.0.e0bf7c0843280efe3674fdcd8153b756 <ms+0h> 32306 single/0/1/30000 localhost:<port>/0/ql kept-addresses intact=3674fdcd8153b756/<ms+0h>
+  ql:{:counted}:f:
+    value: <us+2h>
+    expiresAt: <ms+3h>
+  ql:{:held}:f:
+    value: <us+0h>
+    expiresAt: <ms+2h>
+  ql:{:held}:l:
+    value: 5ec2e7~3600000:web-1|<us+0h>
+    expiresAt: <ms+1h>
+  "{held}:quorum-lock-mark:held":
+    value: "42"
+    expiresAt: <ms+1h>
