@@ -457,7 +457,7 @@ export const INCIDENTS = {
     const [removed] = (await world.deploy("D")) as Three;
     await removed.storeVoters("d1/4.x/r/a.b/2/was:a.b.r");
 
-    if (await world.succeeds(world.change([removed], {})))
+    if (await world.succeeds(world.change([removed], { rename: true })))
       await competeApart(world, world.newHost(voters), world.newHost([removed]));
   },
 

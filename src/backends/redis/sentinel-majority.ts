@@ -41,8 +41,8 @@ const MAX_CONFIRMED_MS = 5_000;
 const BARE_CONFIRMED_MS = 1_000 + QUARANTINE_MARGIN_MS;
 
 /**
- * Asks a Sentinel whether it reaches a majority of the group's Sentinels, including itself. Rejects if it won't
- * list its peers, since it may then be the one that is cut off.
+ * Asks a Sentinel whether it reaches a majority of the group's Sentinels, including itself. Rejects if it
+ * won't list its peers, since it may then be the one that is cut off.
  */
 export async function askForMajority(sentinel: RedisLike, group: string): Promise<Majority> {
   const listed = (await sentinel.call("SENTINEL", "SENTINELS", group)) as readonly (readonly string[])[];

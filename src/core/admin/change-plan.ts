@@ -49,9 +49,9 @@ export interface ChangeServersOptions {
    */
   readonly force?: boolean | undefined;
   /**
-   * Confirms that the backends are the very same servers as before, under new addresses that your clients will
-   * use. Never set it for a copy, such as a server that was loaded from a backup: the original would go on
-   * granting locks. Name the original in `remove` instead. Default false.
+   * Confirms that the backends are the very same servers as before, under new addresses that your clients
+   * will use. Never set it for a copy, such as a server that was loaded from a backup: the original would go
+   * on granting locks. Name the original in `remove` instead. Default false.
    */
   readonly rename?: boolean | undefined;
   /** Stops the change, which then rejects with `ABORTED`. Locking stays paused until you repeat the call. */
@@ -329,7 +329,7 @@ function adviceOnCopies(old: List, servers: readonly Server[]): readonly string[
   ];
 }
 
-/** SQLite, Consul and ZooKeeper keep their identity in their data. So does a database within one SQL server. */
+/** Some stores, such as SQLite, keep their identity in their data, so a copy looks like the same server. */
 const IF_EXACT_COPY =
   "If one is a copy of the other, don't use rename (--rename). Move to an empty server, or stop all clients " +
   "of the original permanently, and confirm that with othersAreStopped (--others-are-stopped) instead of removing it";
