@@ -1,9 +1,10 @@
 /**
  * Deals with a callback that returns its work instead of finishing it, as `() => invoices.map(charge)` does.
- * If its lock were released then, another host would charge the same invoices.
+ * If its lock were released then, another host would charge the same invoices. If its transaction were
+ * committed then, it would keep a debit without the credits.
  */
 import { types } from "node:util";
-import { describeError, formatValue, InvalidOptionError } from "../../errors/errors.js";
+import { formatValue, InvalidOptionError } from "../../errors/errors.js";
 
 /** Work that only starts when somebody asks for its result, which would be after the release. */
 interface LazyWork {
@@ -24,8 +25,7 @@ const GENERATOR_TAGS: readonly unknown[] = ["Generator", "AsyncGenerator", "Iter
  * The fields of other objects are left alone, so `{ done: promise }` passes a promise out of the lock.
  */
 export class ReturnedWork {
-  /** The reasons of the promises that have rejected. */
-  readonly failures: unknown[] = [];
+  /** The promises that have been found, but that nothing waits for yet. */
   readonly #promises: Promise<unknown>[] = [];
   #seen: Set<object> | undefined;
   #lazy: LazyWork | undefined;
@@ -39,39 +39,44 @@ export class ReturnedWork {
   }
 
   /**
-   * Resolves when all promises have settled, including any that they resolve to. Then rejects with
-   * `INVALID_OPTION` if some work has yet to start.
+   * Waits until all promises have settled, including any that they resolve to. Then rejects with the failure
+   * that happened first, if any. Work that has yet to start counts as a failure with `INVALID_OPTION`.
+   *
+   * `onFailure` gets that failure at once, and should stop the other promises. Suppose a leader returns two
+   * loops, and one of them fails. The other would otherwise run forever, and nobody would learn of the error.
    */
-  async finish(key: string): Promise<void> {
-    while (this.#promises.length > 0) {
-      for (const outcome of await Promise.allSettled(this.#promises.splice(0))) {
-        if (outcome.status === "fulfilled") this.#search(outcome.value);
-        else this.failures.push(outcome.reason);
+  async finish(key: string, onFailure: (error: unknown) => void): Promise<void> {
+    let first: { readonly error: unknown } | undefined;
+    const fail = (error: unknown): void => {
+      if (first !== undefined) return;
+      first = { error };
+      onFailure(error);
+    };
+
+    // A promise gets its handler as soon as it is found. If it had to wait for a slower one, its rejection
+    // would be unhandled in the meantime, and end the process.
+    const settleFound = (): Promise<unknown> => {
+      if (this.#lazy !== undefined && first === undefined) fail(lazyWorkError(key, this.#lazy));
+      return Promise.all(this.#promises.splice(0).map(settle));
+    };
+    const settle = async (promise: Promise<unknown>): Promise<void> => {
+      try {
+        this.#search(await promise);
+      } catch (error) {
+        fail(error);
       }
-    }
-    if (this.#lazy === undefined) return;
+      await settleFound();
+    };
 
-    const { what, remedy } = this.#lazy;
-    const message = `the callback of ${formatValue(key)} returned ${what}, whose work would run without the lock or not at all. ${remedy}`;
-    throw new InvalidOptionError("callback", "a function that awaits its work", what, message);
+    await settleFound();
+    if (first !== undefined) throw first.error;
   }
 
-  /**
-   * Waiting for a promise counts as handling its rejection, so Node won't report one that the caller ignores.
-   */
-  failureText(key: string): string {
-    const { failures } = this;
-    const count = failures.length === 1 ? "a promise that" : `${failures.length} promises that`;
-    return (
-      `the callback of ${formatValue(key)} returned ${count} rejected: ${describeError(failures[0])}. ` +
-      "Await its promises inside the callback to make the call reject"
-    );
-  }
-
+  /** Keeps the order of a collection, which decides between promises that have already rejected. */
   #search(root: unknown): void {
     const values = [root];
-    while (values.length > 0) {
-      const value = values.pop();
+    // The loop also visits the values that it adds.
+    for (const value of values) {
       if (typeof value !== "object" || value === null) continue;
 
       if (isCollection(value)) {
@@ -116,4 +121,9 @@ function lazyWorkOf(value: object): LazyWork | undefined {
     // A strict proxy throws on unknown properties. That must not fail a callback that has succeeded.
     return undefined;
   }
+}
+
+function lazyWorkError(key: string, { what, remedy }: LazyWork): Error {
+  const message = `the callback of ${formatValue(key)} returned ${what}, whose work would run without the lock or not at all. ${remedy}`;
+  return new InvalidOptionError("callback", "a function that awaits its work", what, message);
 }

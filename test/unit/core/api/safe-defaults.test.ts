@@ -1,4 +1,5 @@
 /** The rules that protect ordinary application code, each against every kind of lock that it applies to. */
+import { once } from "node:events";
 import { inspect } from "node:util";
 import { runInNewContext } from "node:vm";
 import { describe, expect, test } from "vitest";
@@ -179,6 +180,31 @@ describe.each(Object.entries({ ...LOCKS, ...LEADER }))("a function under %s", (_
     expect(await lockedKeys()).toEqual([]);
   });
 
+  test.each<[string, (failAfter: (ms: number) => Promise<never>) => unknown]>([
+    ["an array", (failAfter) => [failAfter(3_000), failAfter(1_000), failAfter(2_000)]],
+    ["an array inside a promise", (failAfter) => [failAfter(2_000), Promise.resolve([failAfter(1_000)])]],
+  ])("fails with the earliest failure of the promises in %s", async (_what, wrap) => {
+    const { locker, error, time, lockedKeys } = await setUp();
+    const failAfter = (ms: number) => time.sleep(ms).then(() => Promise.reject(new Error(`after ${ms}`)));
+    expect((await error(kind(locker, {}, () => wrap(failAfter))())).message).toBe("after 1000");
+    expect(await lockedKeys()).toEqual([]);
+  });
+
+  test("has its signal aborted as soon as a returned promise fails, and holds its lock until the others stop", async () => {
+    const { locker, error, time } = await setUp();
+    const failure = new Error("declined");
+    let hasHeld = false;
+    async function sibling(lease: Held): Promise<void> {
+      await once(lease.signal, "abort");
+      await time.sleep(MINUTE_MS);
+      hasHeld = lease.remainingMs > 0;
+      lease.signal.throwIfAborted();
+    }
+    const call = kind(locker, {}, (lease) => [sibling(lease), Promise.reject(failure)]);
+    expect(await error(call())).toBe(failure);
+    expect(hasHeld).toBe(true);
+  });
+
   // oxlint-disable-next-line unicorn/no-thenable -- stands for an ORM's query
   const query = { then: (): never => expect.fail("its then was called") };
   test.each([
@@ -256,11 +282,12 @@ describe.each(Object.entries(LOCKS))("a finite job under %s", (_, kind) => {
     expect([signal?.aborted, warnings()]).toEqual([false, []]);
   });
 
-  test("that returns a promise which rejects causes a warning, since its caller may never look", async () => {
-    const { locker, wait, events } = await setUp();
-    const error = new Error("card declined");
-    await wait(kind(locker, {}, () => [Promise.reject(error)])());
-    expect(events("warning")[0]).toMatchObject({ code: "CALLBACK_FAILED", key: "k", error });
+  test("whose returned promise stops at its timeout rejects with TIMEOUT", async () => {
+    const { locker, error } = await setUp();
+    const cause = new Error("aborted");
+    const job: Job = ({ signal }) => [once(signal, "abort").then(() => Promise.reject(cause))];
+    const failure = await error(kind(locker, { callbackTimeoutMs: 5_000 }, job)());
+    expect(failure).toMatchObject({ code: "TIMEOUT", returned: false, cause });
   });
 
   test("may pass a promise out of the lock inside an object", async () => {
