@@ -65,9 +65,12 @@ function expectationOf([id, value]: Row): Row {
   return [id, -1n - value];
 }
 
+/** No row has this value, so to expect it is to expect that the row doesn't exist. */
+const ABSENT = 2n ** 62n;
+
 /**
- * Advances the marks as the first statement of a transaction, which has no snapshot yet. Returns the server's
- * status flags, unless the pool hides them. @internal
+ * Advances the marks in a transaction that has no snapshot. Returns the server's status flags, unless a pool
+ * or an ORM hides them. @internal
  */
 export function advanceMarks(marks: Marks): Promise<number | undefined> {
   return upsertUnlessStale(marks, ADVANCE);
@@ -79,49 +82,51 @@ export function advanceMarks(marks: Marks): Promise<number | undefined> {
  *
  * @internal
  */
-export async function lockMarks(marks: Marks): Promise<number | undefined> {
-  try {
-    return await upsertUnlessStale(marks, KEEP);
-  } catch (error) {
-    // With innodb_snapshot_isolation, MariaDB notices an old snapshot by itself.
-    throw isOf(error, CHANGED_SINCE_SNAPSHOT) ? oldSnapshotError(marks, error) : error;
-  }
+export function lockMarks(marks: Marks): Promise<number | undefined> {
+  return upsertUnlessStale(marks, KEEP);
 }
 
 /**
- * Advances the marks after {@link lockMarks}, unless the transaction's snapshot has missed a guarded commit.
+ * Like {@link advanceMarks}, but refuses a transaction whose snapshot has missed a guarded commit.
  *
  * Suppose a request loads its user, which fixes its snapshot, and then waits for the lock while A makes a
  * deposit. Its token is valid, but it would read the balance from before that deposit, and overwrite it.
  *
- * If there is no snapshot yet, the read here takes one. The marks are locked by then, so it misses nothing.
- * Marks are compared as well as revisions, because version 0.1 writes no revisions.
+ * So the rows only advance if they are still as a plain read shows them. Marks are compared as well as
+ * revisions, because version 0.1 writes no revisions. `afterRead` follows each plain read, and may discard the
+ * snapshot that the read has taken, together with the transaction's row locks.
  *
  * @internal
  */
-export async function advanceIfSnapshotIsCurrent(marks: Marks): Promise<void> {
+export async function advanceIfSnapshotIsCurrent(
+  marks: Marks,
+  afterRead: () => Promise<void>,
+): Promise<number | undefined> {
   const wanted = rowsOf(marks.leases);
   const seen = await readSnapshot(marks);
-  if (seen.size < wanted.length) {
-    // Either the rows are newer than the snapshot, or a wrapper doesn't return them.
-    const stored = await readNewestMarks(marks);
-    refuseStale(marks, stored);
-    throw stored.size === 0 ? unconfirmedError(marks.settings.call) : oldSnapshotError(marks);
+  await afterRead();
+
+  // A locking read could compare the rows too, but it may scan a small table, and lock other keys' marks. It
+  // would also lock the gap of a missing row, so that the first uses of two keys could deadlock.
+  const expected = wanted.map(([id]) => expectationOf([id, seen.get(id) ?? ABSENT]));
+  try {
+    return await upsert(marks, [...expected, ...wanted], ADVANCE);
+  } catch (error) {
+    if (!isOf(error, DATA_OUT_OF_RANGE)) throw error;
   }
-  refuseStale(marks, seen);
 
-  // A locking read could compare the rows too, but it may scan a small table, and lock other keys' marks.
-  const rows = [...[...seen].map(expectationOf), ...wanted];
-  const status = await upsert(marks, rows, ADVANCE).catch((error: unknown) => {
-    throw isOf(error, DATA_OUT_OF_RANGE) ? oldSnapshotError(marks, error) : error;
-  });
-  if (status !== undefined) return;
+  // Another transaction may have committed since the read, such as a parallel one of the same holder. If a
+  // second read shows that commit, then no snapshot hides it, or any later one.
+  const seenAgain = await readSnapshot(marks);
+  if (wanted.some(([id]) => seenAgain.get(id) !== seen.get(id))) {
+    await afterRead();
+    return advanceMarks(marks);
+  }
 
-  // The server only sends its OK packet if the statement has succeeded. Where an ORM hides that packet, a new
-  // revision is the proof.
-  const revision = revisionIdOf(marks.leases[0]);
-  const [before, after] = [seen.get(revision), (await readSnapshot(marks)).get(revision)];
-  if (after === undefined || after === before) throw unconfirmedError(marks.settings.call);
+  const stored = await readNewestMarks(marks);
+  refuseStale(marks, stored);
+  // Some mark exists, so if there is none here, a wrapper doesn't return the rows.
+  throw stored.size === 0 ? unconfirmedError(marks.settings.call) : oldSnapshotError(marks);
 }
 
 async function upsertUnlessStale(marks: Marks, newValue: string): Promise<number | undefined> {
@@ -146,9 +151,10 @@ function refuseStale({ leases, settings }: Marks, stored: Rows): void {
   }
 }
 
-function oldSnapshotError({ leases }: Marks, cause?: unknown): Error {
+/** @internal */
+export function oldSnapshotError({ leases }: Marks, cause?: unknown): Error {
   const why = "its transaction took a snapshot before the last guarded commit, and would read old data";
-  const todo = "Roll back, and repeat the transaction with the check before any read";
+  const todo = "Roll back, and repeat the transaction with the check as its first statement";
   return new OldSnapshotError(leases[0].key, { what: "was refused", why, todo }, cause);
 }
 

@@ -6,7 +6,12 @@ import callbackMysql from "mysql2";
 import oldestMysql from "mysql2-3.0";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { NoTransactionError } from "../../../src/core/errors/errors.js";
-import { checkMysqlToken, mysqlGuard, mysqlMarksSchema } from "../../../src/guard/mysql.js";
+import {
+  checkMysqlToken,
+  mysqlGuard,
+  mysqlMarksSchema,
+  type MysqlQueryable,
+} from "../../../src/guard/mysql.js";
 import { isLockLost } from "../../../src/index.js";
 import { loseLease } from "../../../src/testing/index.js";
 import { describeWithServers } from "../../tools/servers/needs.js";
@@ -22,6 +27,16 @@ const RETRYABLE = new Set(["ER_LOCK_DEADLOCK", "ROLLED_BACK"]);
 
 /** What is left of a result in an ORM that hides the server's status. */
 const onlyRows = ([rows]: readonly unknown[]): unknown => (Array.isArray(rows) ? rows : []);
+
+const ROUTES: Readonly<Record<string, (connection: mysql.Connection) => MysqlQueryable>> = {
+  "the driver": (connection) => connection,
+  "an ORM that hides the server's status": (connection) => ({
+    query: (sql) => connection.query(sql).then(onlyRows),
+  }),
+};
+const prepared = (connection: mysql.Connection): MysqlQueryable => ({
+  query: (sql) => connection.execute(sql).then(onlyRows),
+});
 
 await describeWithServers(["mariadb", "mariadb-11.8", "mysql-8.4", "mysql-9"], "checkMysqlToken", (name) => {
   let server: RunningServer;
@@ -141,40 +156,120 @@ await describeWithServers(["mariadb", "mariadb-11.8", "mysql-8.4", "mysql-9"], "
     await expect(mysqlGuard(app).createTable()).rejects.toMatchObject(NEEDS_TABLE);
   });
 
-  describe.for(["the driver", "an ORM that hides the server's status"])("through %s", (route) => {
-    const table = "test.quorum_lock_marks";
-    const commits: Readonly<Record<string, (key: string) => Promise<unknown>>> = {
-      "a new holder's transaction": (key) => inTransaction({ key, token: 2 }),
-      "a holder's second transaction": (key) => inTransaction({ key, token: 1 }),
-      "a holder's second query": (key) => mysqlGuard(pool, { table }).query({ key, token: 1 }, "DO 1"),
-      "a guard that writes no revision": (key) =>
-        pool.query(`UPDATE ${table} SET token = 2 WHERE k = ?`, [key]),
-      "the first transaction on another of the keys": (key) => inTransaction({ key: `${key} 2`, token: 1 }),
-    };
+  describe.for(Object.entries({ ...ROUTES, "an ORM that prepares": prepared }))(
+    "through %s",
+    ([route, wrap]) => {
+      const table = "test.quorum_lock_marks";
+      const commits: Readonly<Record<string, (key: string) => Promise<unknown>>> = {
+        "a new holder's transaction": (key) => inTransaction({ key, token: 2 }),
+        "a holder's second transaction": (key) => inTransaction({ key, token: 1 }),
+        "a holder's second query": (key) => mysqlGuard(pool, { table }).query({ key, token: 1 }, "DO 1"),
+        "a guard that writes no revision": (key) =>
+          pool.query(`UPDATE ${table} SET token = 2 WHERE k = ?`, [key]),
+        "the first transaction on another of the keys": (key) => inTransaction({ key: `${key} 2`, token: 1 }),
+      };
 
-    test.for(Object.entries(commits))("a snapshot that has missed %s is refused", async ([what, commit]) => {
-      const [key, connection] = [`${route} ${what}`, await connect()];
-      const orm = { query: (sql: string) => connection.query(sql).then(onlyRows) };
-      const check = () =>
-        checkInMysql(route === "the driver" ? connection : orm, {
-          tokens: new Map([key, `${key} 2`].map((each) => [each, 3])),
-        });
-      await inTransaction({ key, token: 1 });
+      test.for(Object.entries(commits))(
+        "a snapshot that has missed %s is refused",
+        async ([what, commit]) => {
+          const [key, connection] = [`${route} ${what}`, await connect()];
+          const check = () =>
+            checkInMysql(wrap(connection), {
+              tokens: new Map([key, `${key} 2`].map((each) => [each, 3])),
+            });
+          await inTransaction({ key, token: 1 });
 
+          await connection.query("START TRANSACTION");
+          await connection.query("SELECT COUNT(*) FROM data");
+          await commit(key);
+          await expect(check()).rejects.toMatchObject({ code: "ROLLED_BACK" });
+          await connection.query("ROLLBACK");
+
+          // An earlier read is harmless if only other keys have changed since, and so is a second check.
+          await connection.query("START TRANSACTION");
+          await connection.query("SELECT COUNT(*) FROM data");
+          await inTransaction({ key: "unrelated", token: 1 });
+          await check().then(check);
+          await connection.query("COMMIT");
+          expect(await markOf(key)).toBe(3);
+        },
+      );
+    },
+  );
+
+  describe.for(Object.entries(ROUTES))("as the first statement, through %s", ([route, wrap]) => {
+    async function begun(): Promise<mysql.Connection> {
+      const connection = await connect();
       await connection.query("START TRANSACTION");
-      await connection.query("SELECT COUNT(*) FROM data");
-      await commit(key);
-      await expect(check()).rejects.toMatchObject({ code: "ROLLED_BACK" });
-      await connection.query("ROLLBACK");
+      return connection;
+    }
 
-      // An earlier read is harmless if only other keys have changed since, and so is a second check.
-      await connection.query("START TRANSACTION");
-      await connection.query("SELECT COUNT(*) FROM data");
-      await inTransaction({ key: "unrelated", token: 1 });
-      await check().then(check);
-      await connection.query("COMMIT");
-      expect(await markOf(key)).toBe(3);
+    test.for(["a new key", "a known key", "a key that it has to wait for"])(
+      "the check of %s leaves its mark locked, and no snapshot",
+      async (what) => {
+        const [lease, connection, rival] = [
+          { key: `${route} ${what}`, token: 1 },
+          await begun(),
+          await begun(),
+        ];
+        const hasToWait = what === "a key that it has to wait for";
+        await pool.query("REPLACE INTO data VALUES (88, 0, 0)");
+        if (what !== "a new key") await inTransaction(lease);
+        if (hasToWait) await checkInMysql(rival, lease);
+        const check = checkInMysql(wrap(connection), { ...lease, token: 2 });
+        if (hasToWait) await waiting(1).then(() => rival.query("COMMIT"));
+        await check;
+
+        await pool.query("UPDATE data SET n = 1 WHERE id = 88");
+        expect((await connection.query("SELECT n FROM data WHERE id = 88"))[0]).toEqual([{ n: 1 }]);
+        await expect(
+          pool.query("SELECT 1 FROM quorum_lock_marks WHERE k = ? FOR UPDATE NOWAIT", [lease.key]),
+        ).rejects.toThrow(/NOWAIT|Lock wait timeout/);
+        await connection.query("COMMIT");
+        expect(await markOf(lease.key)).toBe(2);
+      },
+    );
+
+    test.for(["one key", "a key each"])("parallel first uses of %s all commit", async (what) => {
+      const connections = await Promise.all(Array.from({ length: 5 }, () => connect()));
+      for (let round = 0; round < 20; round++) {
+        const keyOf = (i: number): string => `${route} parallel ${round} ${what === "one key" ? "" : i}`;
+        await Promise.all(
+          connections.map((each, i) =>
+            inTransaction({ key: keyOf(i), token: 1 }, wrap(each) as mysql.Connection),
+          ),
+        );
+      }
     });
+
+    test("a write during the check is kept, or else the check fails", async () => {
+      const outcomes = new Set<unknown>();
+      for (const position of [0, 1, 2, 3, 4, 5]) {
+        const connection = await begun();
+        let sent = 0;
+        const shared = {
+          async query(sql: string): Promise<unknown> {
+            if (sent++ === position) await connection.query("INSERT INTO data VALUES (99, 0, 0)");
+            return wrap(connection).query(sql);
+          },
+        };
+        const error = await settled(checkInMysql(shared, { key: `${route} shared`, token: 1 }));
+        const [rows] = await connection.query("SELECT id FROM data WHERE id = 99");
+        if (error === undefined) expect(rows).toEqual([{ id: 99 }]);
+        outcomes.add(Reflect.get(Object(error), "code"));
+        await connection.query("ROLLBACK");
+      }
+      expect([...outcomes]).toEqual([undefined, "NO_TRANSACTION"]);
+    });
+  });
+
+  test("an old snapshot doesn't pass through a wrapper that turns errors into empty results", async () => {
+    const [lease, connection] = [{ key: "swallowed", token: 1 }, await connect()];
+    await inTransaction(lease);
+    await connection.query("START TRANSACTION WITH CONSISTENT SNAPSHOT");
+    await inTransaction(lease);
+    const wrapper = { query: (sql: string) => connection.query(sql).catch(() => []) };
+    await expect(checkInMysql(wrapper, lease)).rejects.toThrow("doesn't confirm");
   });
 
   test("an old snapshot is reported as a rejection, but not as a lost lock", async () => {
@@ -222,7 +317,7 @@ await describeWithServers(["mariadb", "mariadb-11.8", "mysql-8.4", "mysql-9"], "
     await connection.query("SET autocommit = 0");
     await checkInMysql(connection, { key: "outside", token: 2 });
     await connection.query("ROLLBACK");
-    expect(await markOf("outside")).toBe(1);
+    expect(await markOf("outside")).toBe(undefined);
   });
 
   test.for(["query", "execute"] as const)(
@@ -246,7 +341,7 @@ await describeWithServers(["mariadb", "mariadb-11.8", "mysql-8.4", "mysql-9"], "
     const connection = await connect();
     const orm = {
       async query(sql: string): Promise<unknown> {
-        if (sql.startsWith("RELEASE")) await connection.end();
+        if (sql.startsWith("ROLLBACK TO")) await connection.end();
         return onlyRows(await connection.query(sql));
       },
     };

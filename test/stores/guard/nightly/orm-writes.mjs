@@ -4,7 +4,7 @@
  * `node orm-writes.mjs knex postgres://…`.
  *
  * A third argument is a statement that sets an idle timeout of one second. One transaction then pauses for
- * longer than that.
+ * longer than that. On MySQL and MariaDB, the last result tells whether the check leaves a snapshot behind.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 
@@ -107,10 +107,11 @@ if (isPostgres) {
   await query(`ALTER TABLE accounts ADD CHECK (balance = 0 OR ${hasTimeout})`);
 }
 
-const setBalance = isPostgres || orm === "mysql" ? await openExample() : setBalanceOnMysql;
+const setBalance =
+  isPostgres || orm === "mysql" || orm === "prisma" ? await openExample() : setBalanceOnMysql;
 
 async function openExample() {
-  const example = await import(`./${orm}.js`);
+  const example = await import(orm === "prisma" && !isPostgres ? "./prisma-mysql.js" : `./${orm}.js`);
   if (orm === "mysql") return example.setBalance.bind(undefined, guards.mysqlGuard(db, options));
   if (orm !== "drizzle" && orm !== "kysely") return example.setBalance.bind(undefined, db);
 
@@ -118,7 +119,7 @@ async function openExample() {
   return example.setBalance.bind(undefined, guards.postgresGuard(new pg.Pool({ connectionString: url })));
 }
 
-/** The ORMs' examples are written for PostgreSQL. */
+/** The other ORMs' examples are written for PostgreSQL. */
 function setBalanceOnMysql(lease, id, balance) {
   return transaction(async (run) => {
     await guard({ query: run }, lease);
@@ -153,5 +154,14 @@ if (setIdleTimeout !== undefined) {
   );
 }
 const balance = JSON.stringify(await query("SELECT CONCAT('is ', balance) AS b FROM accounts"));
+ends.push(/is \d+/.exec(balance)?.[0]);
+if (!isPostgres) {
+  await transaction(async (run) => {
+    await guard({ query: run }, lease(30));
+    await query("UPDATE accounts SET balance = 777");
+    const seen = JSON.stringify(await run("SELECT CONCAT('is ', balance) AS b FROM accounts"));
+    ends.push(seen.includes("is 777") ? "no snapshot" : "has a snapshot");
+  });
+}
 // An open pool would keep the process alive.
-process.stdout.write(`${JSON.stringify([...ends, /is \d+/.exec(balance)?.[0]])}\n`, () => process.exit());
+process.stdout.write(`${JSON.stringify(ends)}\n`, () => process.exit());

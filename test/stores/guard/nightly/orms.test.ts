@@ -8,7 +8,7 @@ import { addExamples, readExample } from "../../../docs/examples/add-examples.js
 import { linkPackages, npmInstall, root, type Installed } from "../../../docs/package/installed.js";
 import { describeWithServer, describeWithServers } from "../../../tools/servers/needs.js";
 import type { RunningServer } from "../../../tools/servers/running-server.js";
-import { startMysql, startPostgres } from "../../../tools/servers/start-sql.js";
+import { isMariadb, MYSQL_SERVERS, startMysql, startPostgres } from "../../../tools/servers/start-sql.js";
 
 const PACKAGES =
   "typescript @types/node undici-types pg @types/pg mysql2 knex drizzle-orm sequelize typeorm reflect-metadata kysely";
@@ -54,8 +54,12 @@ beforeAll(async () => {
   await generatePrismaClient("postgresql", "prisma");
   await generatePrismaClient("mysql", "prisma-mysql");
   await project.write("prisma.ts", readExample("fencing/prisma.ts"));
+  const onMysql = readExample("fencing/prisma-mysql.ts")
+    .replace("generated/prisma/", "generated/prisma-mysql/")
+    .replace("shop.", "test_prisma.");
+  await project.write("prisma-mysql.ts", onMysql);
   const options = "--module nodenext --target es2023 --strict --skipLibCheck --types node";
-  await project.tsc([...options.split(" "), "prisma.ts", "generated/prisma-mysql/client.ts"]);
+  await project.tsc([...options.split(" "), "prisma.ts", "prisma-mysql.ts"]);
 });
 afterAll(() => project?.remove());
 
@@ -93,7 +97,7 @@ await describeWithServer("postgres", "the guard in PostgreSQL", () => {
   });
 });
 
-await describeWithServers(["mariadb", "mysql-8.4"], "the guard in MySQL and MariaDB", (name) => {
+await describeWithServers(MYSQL_SERVERS, "the guard in MySQL and MariaDB", (name) => {
   let server: RunningServer;
   beforeAll(async () => {
     server = await startMysql(name);
@@ -105,9 +109,10 @@ await describeWithServers(["mariadb", "mysql-8.4"], "the guard in MySQL and Mari
 
   test.each(ON_MYSQL)("%s: a valid write passes, and a stale or idle one fails", async (orm) => {
     // MySQL has no such timeout.
-    const setIdleTimeout = name === "mariadb" ? ["SET idle_write_transaction_timeout = 1"] : [];
-    expect(await writes(orm, server.url, ...setIdleTimeout)).toEqual(
-      name === "mariadb" ? WITH_PAUSE : EXPECTED,
-    );
+    const setIdleTimeout = isMariadb(name) ? ["SET idle_write_transaction_timeout = 1"] : [];
+    expect(await writes(orm, server.url, ...setIdleTimeout)).toEqual([
+      ...(isMariadb(name) ? WITH_PAUSE : EXPECTED),
+      orm === "prisma" && !isMariadb(name) ? "has a snapshot" : "no snapshot",
+    ]);
   });
 });
