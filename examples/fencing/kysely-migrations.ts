@@ -1,4 +1,5 @@
-import { Kysely, Migrator, PostgresDialect, type MigrationProvider } from "kysely";
+import { Kysely, PostgresDialect } from "kysely";
+import { Migrator, type MigrationProvider } from "kysely/migration"; // before Kysely 0.29, from "kysely"
 import type { Pool } from "pg";
 import type { Locker } from "quorum-lock";
 import type { PostgresGuard } from "quorum-lock/guard/postgres";

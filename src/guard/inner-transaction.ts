@@ -1,9 +1,12 @@
 /**
- * The transaction that an ORM opens on a guard's `tx`, as its migrator does. It becomes a savepoint, so only
- * the guard commits. The caller's text is never sent: it only selects one of our own statements.
+ * The transaction that an ORM opens on a guard's `tx`, as its migrator does. It joins the guarded transaction:
+ * its BEGIN, COMMIT and ROLLBACK are never sent, so only the guard commits.
+ *
+ * A savepoint would let it roll back by itself, but would break migrations. PostgreSQL 17 and later only let a
+ * transaction use a value that it has added to an enum if it has created that enum outside any savepoint.
  */
 import { NoTransactionError } from "../core/errors/errors.js";
-import { withoutComments } from "./statement.js";
+import { releasesSessionLock, withoutComments } from "./statement.js";
 
 /** @internal */
 export type InnerCommand = "BEGIN" | "COMMIT" | "ROLLBACK";
@@ -18,80 +21,45 @@ const COMMANDS: Readonly<Record<InnerCommand, RegExp>> = {
   ROLLBACK: /^(ROLLBACK|ABORT)(\s+(WORK|TRANSACTION))?[\s;]*$/i,
 };
 
-const SAVEPOINT = "SAVEPOINT quorum_lock_inner";
 /**
- * After a failed statement, a real COMMIT would roll back without an error, and Drizzle would report success.
- * RELEASE fails instead, and leaves the savepoint open for the ORM's ROLLBACK.
+ * What one of the caller's statements is to the inner transaction. "unlock" releases an advisory lock after a
+ * ROLLBACK. @internal
  */
-const STATEMENTS: Readonly<Record<InnerCommand, string>> = {
-  BEGIN: SAVEPOINT,
-  COMMIT: `RELEASE ${SAVEPOINT}`,
-  ROLLBACK: `ROLLBACK TO ${SAVEPOINT}; RELEASE ${SAVEPOINT}`,
-};
+export type InnerStep = InnerCommand | "second BEGIN" | "unlock" | "ordinary";
 
-/** What to do with one of the caller's statements. @internal */
-export type InnerStep =
-  | { readonly kind: "ordinary" }
-  | { readonly kind: "replaced"; readonly command: InnerCommand; readonly statement: string }
-  | { readonly kind: "refused"; readonly error: Error };
-
-/**
- * `client` stands for what the caller takes for one connection: `tx`, or one from `tx.connect()`. @internal
- */
+/** @internal */
 export class InnerTransaction {
   readonly #call: string;
-  /** Undefined unless one is open. */
-  #open: { readonly client: object; hasOtherStatements: boolean } | undefined;
+  #state: "none" | "open" | "rolled-back" = "none";
 
   constructor(call: string) {
     this.#call = call;
   }
 
-  /** Call this for every statement, in the order in which they are sent. */
-  stepFor(sql: string, client: object): InnerStep {
+  stepFor(sql: string): InnerStep {
     const command = commandIn(sql);
-    const open = this.#open;
-    if (command === "BEGIN") {
-      if (open === undefined) return replaced(command);
-      return this.#refused("a second BEGIN, because only one transaction can be open on tx. Await the first");
-    }
-    if (open === undefined) return { kind: "ordinary" };
-
-    if (client !== open.client) open.hasOtherStatements = true;
-    if (client !== open.client || command === undefined) return { kind: "ordinary" };
-    // Suppose a credit runs beside an ORM's transaction, in `Promise.allSettled`. On a real pool, it would
-    // survive that transaction's rollback. Here it would be undone, although it has reported success.
-    if (command === "ROLLBACK" && open.hasOtherStatements) {
-      return this.#refused(
-        "a ROLLBACK that would also undo statements from outside its transaction. While a transaction is open on tx, run every statement in it",
-      );
-    }
-    return replaced(command);
+    if (command === "BEGIN") return this.#state === "open" ? "second BEGIN" : command;
+    if (command !== undefined && this.#state === "open") return command;
+    return this.#state === "rolled-back" && releasesSessionLock(sql) ? "unlock" : "ordinary";
   }
 
-  onSucceeded(command: InnerCommand, client: object): void {
-    this.#open = command === "BEGIN" ? { client, hasOtherStatements: false } : undefined;
+  onSucceeded(command: InnerCommand): void {
+    this.#state = STATE_AFTER[command];
   }
 
   /** A commit would keep the first half of a transaction that its owner never finished. */
   errorAtEnd(): Error | undefined {
-    if (this.#open === undefined) return undefined;
-    const what = "to commit, because a transaction on tx is still open. Commit it or roll it back first";
+    if (this.#state !== "open") return undefined;
+    const what = "to commit, because a transaction on tx is still open. Commit it first";
     return new NoTransactionError(this.#call, what);
   }
-
-  #refused(what: string): InnerStep {
-    return { kind: "refused", error: new NoTransactionError(this.#call, what) };
-  }
 }
+
+const STATE_AFTER = { BEGIN: "open", COMMIT: "none", ROLLBACK: "rolled-back" } as const;
 
 function commandIn(sql: string): InnerCommand | undefined {
   // This spares a bulk insert the search for comments.
   if (!/^(BEGIN|START|COMMIT|END|ROLLBACK|ABORT)\b/i.test(sql)) return undefined;
   const bare = withoutComments(sql);
   return (Object.keys(COMMANDS) as InnerCommand[]).find((command) => COMMANDS[command].test(bare));
-}
-
-function replaced(command: InnerCommand): InnerStep {
-  return { kind: "replaced", command, statement: STATEMENTS[command] };
 }

@@ -20,19 +20,16 @@ class TransactionClient extends EventEmitter {
  */
 export class GuardedPool extends EventEmitter {
   readonly query: DriverMethod;
-  readonly #newQuery: () => DriverMethod;
 
-  /** Each call of `newQuery` returns the `query` of another client. */
-  constructor(newQuery: () => DriverMethod) {
+  constructor(query: DriverMethod) {
     super();
-    this.query = newQuery();
-    this.#newQuery = newQuery;
+    this.query = query;
   }
 
   connect(callback?: unknown): Promise<unknown> {
     // `query` throws for a callback, which would otherwise never be called.
     if (typeof callback === "function") return this.query(callback);
-    return Promise.resolve(new TransactionClient(this.#newQuery()));
+    return Promise.resolve(new TransactionClient(this.query));
   }
 
   /** Kysely's `destroy` calls this. The real pool stays open. */

@@ -20,6 +20,10 @@ export interface SqlGuard<Tx> {
    * its result after the commit. If the callback throws, the transaction rolls back. A lease on an array of
    * keys guards all of them. The isolation level is the session's default.
    *
+   * If the callback returns an array, set or map of promises, the commit waits for all of them. If one
+   * rejects, the transaction rolls back, and the call rejects with the first such error. A result whose work
+   * hasn't started, such as a generator or an array of ORM queries, rolls back with `INVALID_OPTION`.
+   *
    * **Only statements on `tx` are protected,** and guards don't nest, so pass `tx` to your helpers. If the
    * callback, or work that it starts, calls any SQL guard before the callback has succeeded, that call fails,
    * and this transaction rolls back. The same goes for a statement that outlasts the callback, or that would

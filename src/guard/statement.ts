@@ -27,6 +27,11 @@ export function takesSessionLock(sql: string): boolean {
   return /\b(pg_(try_)?advisory_lock(_shared)?|GET_LOCK)\s*\(/i.test(sql);
 }
 
+/** True if the statement does nothing but release such a lock in PostgreSQL. */
+export function releasesSessionLock(sql: string): boolean {
+  return /^SELECT\s+pg_advisory_unlock\w*\([^()]*\)[\s;]*$/i.test(sql);
+}
+
 /**
  * True if a value has the method `toSqlString`, as those of `mysql.raw()` do. mysql2 pastes its result into
  * the statement, so the statement's own text doesn't show all that will run.

@@ -5,10 +5,11 @@ import { Kysely, Migrator, PostgresDialect, sql as kyselySql } from "kysely";
 import pg from "pg";
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { postgresGuard, type PostgresGuard } from "../../../src/guard/postgres.js";
+import { layersOf } from "../../../src/guard/server-error.js";
 import { isLockLost, OutcomeUnknownError } from "../../../src/index.js";
 import { loseLease } from "../../../src/testing/index.js";
 import { eventually } from "../../tools/kit.js";
-import { describeWithServer } from "../../tools/servers/needs.js";
+import { describeWithServers } from "../../tools/servers/needs.js";
 import type { RunningServer } from "../../tools/servers/running-server.js";
 import { startPostgres } from "../../tools/servers/start-sql.js";
 import { watchedLocker } from "./ended-lease.js";
@@ -42,15 +43,16 @@ const ORMS: Readonly<Record<string, (tx: pg.Pool) => Orm>> = {
 };
 
 const LEASE = { key: "ledger", token: 1 };
+const DIVISION_BY_ZERO = "22012";
 const pay = (amount: number): string => `INSERT INTO ledger VALUES (${amount})`;
 const decline = (): Promise<never> => Promise.reject(new Error("declined"));
 
-await describeWithServer("postgres", "a transaction on a guard's tx", () => {
+await describeWithServers(["postgres", "postgres-18"], "a transaction on a guard's tx", (name) => {
   let server: RunningServer;
   let pool: pg.Pool;
   let db: PostgresGuard<pg.Pool>;
   beforeAll(async () => {
-    server = await startPostgres({ args: ["-c", "fsync=off"] });
+    server = await startPostgres({ args: ["-c", "fsync=off"] }, name);
     pool = new pg.Pool({ connectionString: server.url });
     db = postgresGuard(pool);
     await db.createTable();
@@ -68,16 +70,64 @@ await describeWithServer("postgres", "a transaction on a guard's tx", () => {
   describe.each(Object.entries(ORMS))("with %s", (_, ormOn) => {
     const guarded = (work: (orm: Orm) => Promise<unknown>) => db.transaction(LEASE, (tx) => work(ormOn(tx)));
 
-    test("commits only with the guard, and rolls back by itself", async () => {
+    test("commits only with the guard", async () => {
       await guarded(async (orm) => {
         await orm.transaction((run) => run(pay(1)));
-        await settled(orm.transaction((run) => run(pay(2)).then(decline)));
-        await settled(orm.transaction((run) => run(pay(1))));
-        await orm.run(pay(3));
+        await orm.transaction((run) => run(pay(2)).then(() => orm.run(pay(3))));
         expect(await paid()).toEqual([]);
       });
       await settled(guarded((orm) => orm.transaction((run) => run(pay(4))).then(decline)));
-      expect(await paid()).toEqual([1, 3]);
+      expect(await paid()).toEqual([1, 2, 3]);
+    });
+
+    test("its rollback fails the guarded transaction, even if its error is caught", async () => {
+      let caught: unknown;
+      const outcome = guarded(async (orm) => {
+        await orm.run(pay(1));
+        caught = await settled(orm.transaction((run) => run(pay(2)).then(decline)));
+      });
+      await expect(outcome).rejects.toMatchObject({ code: "ROLLED_BACK" });
+      expect([caught, await paid()]).toEqual([new Error("declined"), []]);
+    });
+
+    test("the error that has caused its rollback reaches the caller", async () => {
+      await expect(guarded((orm) => orm.transaction(decline))).rejects.toEqual(new Error("declined"));
+      const error = await settled(guarded((orm) => orm.transaction((run) => run("SELECT 1 / 0"))));
+      expect(layersOf(error).map(({ code }) => code)).toContain(DIVISION_BY_ZERO);
+      expect(error).not.toMatchObject({ code: "ROLLED_BACK" });
+    });
+
+    test("a statement that is refused after its rollback doesn't replace that error", async () => {
+      const outcome = guarded((orm) =>
+        orm
+          .transaction(decline)
+          .catch((error: unknown) => settled(orm.run(pay(1))).then(() => Promise.reject(error))),
+      );
+      await expect(outcome).rejects.toEqual(new Error("declined"));
+      const refused = guarded((orm) => settled(orm.transaction(decline)).then(() => orm.run(pay(1))));
+      await expect(refused).rejects.toMatchObject({ code: "ROLLED_BACK" });
+    });
+
+    test("a savepoint inside it undoes only a part", async () => {
+      await guarded((orm) =>
+        orm.transaction(async (run) => {
+          for (const sql of [pay(1), "SAVEPOINT mine", pay(2)]) await run(sql);
+          await run(pay(1)).catch(() => run("ROLLBACK TO SAVEPOINT mine"));
+        }),
+      );
+      expect(await paid()).toEqual([1]);
+    });
+
+    // Older servers refuse this in any transaction.
+    test.runIf(name === "postgres-18")("can use a value that it has added to a new enum", async () => {
+      await guarded((orm) =>
+        orm.transaction(async (run) => {
+          await run("CREATE TYPE status AS ENUM ('open')");
+          await run("ALTER TYPE status ADD VALUE 'draft'");
+          await run("SELECT 'draft'::status");
+          await run("DROP TYPE status");
+        }),
+      );
     });
 
     test("doesn't report a commit after a failed statement", async () => {
@@ -96,15 +146,6 @@ await describeWithServer("postgres", "a transaction on a guard's tx", () => {
         code: "NO_TRANSACTION",
         message: expect.stringContaining("a second BEGIN"),
       });
-      expect(await paid()).toEqual([]);
-    });
-
-    test("its rollback doesn't silently undo a write from outside it", async () => {
-      const outcome = guarded(async (orm) => {
-        await orm.run(pay(1));
-        await settled(orm.transaction(() => orm.run(pay(2)).then(decline)));
-      });
-      await expect(outcome).rejects.toMatchObject({ code: "NO_TRANSACTION" });
       expect(await paid()).toEqual([]);
     });
 
@@ -134,7 +175,7 @@ await describeWithServer("postgres", "a transaction on a guard's tx", () => {
       ["START TRANSACTION READ ONLY"],
       ["BEGIN; COMMIT"],
       ["BEGIN", "COMMIT", "COMMIT"],
-      ["BEGIN", "ROLLBACK", "END"],
+      ["ROLLBACK"],
       ["BEGIN", "COMMIT AND CHAIN"],
       ["BEGIN", "COMMIT; SELECT 1"],
       ["BEGIN", "PREPARE TRANSACTION 'mine'"],
@@ -154,7 +195,7 @@ await describeWithServer("postgres", "a transaction on a guard's tx", () => {
       "END WORK -- done",
       "/* again */ START TRANSACTION",
       pay(2),
-      "ABORT",
+      "commit transaction",
     ];
     const commands = await db.transaction(LEASE, async (tx) => {
       const client = await tx.connect();
@@ -162,8 +203,20 @@ await describeWithServer("postgres", "a transaction on a guard's tx", () => {
       client.release();
       return results.map(({ command }) => command);
     });
-    expect(commands).toEqual(["BEGIN", "INSERT", "COMMIT", "BEGIN", "INSERT", "ROLLBACK"]);
-    expect(await paid()).toEqual([1]);
+    expect(commands).toEqual(["BEGIN", "INSERT", "COMMIT", "BEGIN", "INSERT", "COMMIT"]);
+    expect(await paid()).toEqual([1, 2]);
+  });
+
+  test.for(["ROLLBACK", "abort work;"])("%s resolves, and every later statement fails", async (rollback) => {
+    const errors: unknown[] = [];
+    const outcome = db.transaction(LEASE, async (tx) => {
+      for (const sql of ["BEGIN", pay(1), rollback, pay(2), "BEGIN", "COMMIT"])
+        errors.push(await settled(tx.query(sql)));
+    });
+    const refused = { code: "ROLLED_BACK" };
+    await expect(outcome).rejects.toMatchObject(refused);
+    expect(errors).toMatchObject([undefined, undefined, undefined, refused, refused, refused]);
+    expect(await paid()).toEqual([]);
   });
 
   test("a rollback for a shutdown is neither a rejection nor a lost lock", async () => {
@@ -190,9 +243,31 @@ await describeWithServer("postgres", "a transaction on a guard's tx", () => {
       }),
     );
     await expect(outcome).rejects.toMatchObject({ code: "ROLLED_BACK" });
+    await advisoryLockIsGone();
+  });
+
+  test.for([
+    ["throws", decline, { message: "declined" }],
+    [
+      "has a bad statement",
+      (orm: Kysely<unknown>) => kyselySql`SELECT 1 / 0`.execute(orm),
+      { code: DIVISION_BY_ZERO },
+    ],
+  ] as const)("Kysely's migrator reports the error of a migration that %s", async ([, up, error]) => {
+    const outcome = db.transaction(LEASE, async (tx) => {
+      const provider = {
+        getMigrations: async () => ({ first: { up: async (orm: Kysely<unknown>) => void (await up(orm)) } }),
+      };
+      throw (await new Migrator({ db: kyselyOn(tx), provider }).migrateToLatest()).error;
+    });
+    await expect(outcome).rejects.toMatchObject(error);
+    await advisoryLockIsGone();
+  });
+
+  async function advisoryLockIsGone(): Promise<void> {
     await eventually(
       "the advisory lock is gone",
       async () => (await pool.query("SELECT FROM pg_locks WHERE locktype = 'advisory'")).rowCount === 0,
     );
-  });
+  }
 });

@@ -6,27 +6,39 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import pg from "pg";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { addExamples } from "../../../docs/examples/add-examples.js";
-import { install, type Installed } from "../../../docs/package/installed.js";
+import { addExamples, readExample } from "../../../docs/examples/add-examples.js";
+import { linkPackages, npmInstall, type Installed } from "../../../docs/package/installed.js";
 import { describeWithServer } from "../../../tools/servers/needs.js";
 import { startPostgres } from "../../../tools/servers/start-sql.js";
 
 const PROGRAM = "frozen-migrator.mjs";
+/** The example is for this version. The other tests use an older one, which still supports Node.js 20. */
+const KYSELY_VERSION = "0.29.10";
 
 await describeWithServer("postgres", "a migration runs once", () => {
   let project: Installed;
   beforeAll(async () => {
-    project = await install(["pg", "drizzle-orm", "kysely"]);
+    project = await npmInstall({ kysely: KYSELY_VERSION });
+    await linkPackages(
+      project.dir,
+      "typescript @types/node undici-types pg @types/pg drizzle-orm".split(" "),
+    );
     await addExamples(project, ["fencing/drizzle-migrations", "fencing/kysely-migrations"]);
     cpSync(new URL(PROGRAM, import.meta.url), join(project.dir, PROGRAM));
   });
   afterAll(() => project?.remove());
 
+  test("the example for Kysely compiles", async () => {
+    await project.write("typed.ts", readExample("fencing/kysely-migrations.ts"));
+    const options = "--module nodenext --target es2023 --strict --skipLibCheck --types node --noEmit";
+    expect(await project.tsc([...options.split(" "), "typed.ts"])).toBe("");
+  });
+
   test.for(
     ["drizzle", "kysely"].flatMap((orm) => [
       { orm, statement: "BEGIN; SET", code: "STALE_TOKEN" },
       { orm, statement: "cents * 100", code: "ROLLED_BACK" },
-      { orm, statement: "RELEASE SAVEPOINT", code: "ROLLED_BACK" },
+      { orm, statement: "quorum_lock.guarded', true)", code: "ROLLED_BACK" },
     ]),
   )("with $orm, if a holder freezes before $statement", async ({ orm, statement, code }) => {
     const server = await startPostgres();
