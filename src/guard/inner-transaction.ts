@@ -1,9 +1,9 @@
 /**
- * The transaction that an ORM opens on a guard's `tx`, as its migrator does. It joins the guarded transaction:
- * its BEGIN, COMMIT and ROLLBACK are never sent, so only the guard commits.
+ * The transaction that an ORM opens on a guard's `tx`, as its migrator does. It joins the guarded
+ * transaction: its BEGIN, COMMIT and ROLLBACK are never sent, so only the guard commits.
  *
- * A savepoint would let it roll back by itself, but would break migrations. PostgreSQL 17 and later only let a
- * transaction use a value that it has added to an enum if it has created that enum outside any savepoint.
+ * A savepoint would let it roll back by itself, but would break migrations. PostgreSQL 17 and later only let
+ * a transaction use a value that it has added to an enum if it has created that enum outside any savepoint.
  */
 import { NoTransactionError } from "../core/errors/errors.js";
 import { releasesSessionLock, withoutComments } from "./statement.js";

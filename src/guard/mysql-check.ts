@@ -49,8 +49,8 @@ export async function checkMarks(marks: Marks): Promise<void> {
   if (isOutsideTransaction(status)) throw new NoTransactionError(CALL);
   const after = await readSession(tx);
 
-  // Suppose that two branches of a `Promise.all` share the transaction. Our rollback to the savepoint may have
-  // undone the other branch's debit, which has reported success.
+  // Suppose that two branches of a `Promise.all` share the transaction. Our rollback to the savepoint may
+  // have undone the other branch's debit, which has reported success.
   if (after.statements - before.statements > ownStatements) {
     const what =
       "a transaction that ran another statement during the check, which may have undone it. " +
@@ -74,8 +74,8 @@ async function advance(marks: Marks): Promise<number | undefined> {
 }
 
 /**
- * Prisma prepares every statement, and MySQL can't prepare a SAVEPOINT. The read's snapshot then stays, so the
- * marks are locked first. That way it doesn't miss the previous holder's commit.
+ * Prisma prepares every statement, and MySQL can't prepare a SAVEPOINT. The read's snapshot then stays, so
+ * the marks are locked first. That way it doesn't miss the previous holder's commit.
  */
 async function advanceWithoutSavepoint(marks: Marks): Promise<number | undefined> {
   await lockMarks(marks);

@@ -93,8 +93,8 @@ export function lockMarks(marks: Marks): Promise<number | undefined> {
  * deposit. Its token is valid, but it would read the balance from before that deposit, and overwrite it.
  *
  * So the rows only advance if they are still as a plain read shows them. Marks are compared as well as
- * revisions, because version 0.1 writes no revisions. `afterRead` follows each plain read, and may discard the
- * snapshot that the read has taken, together with the transaction's row locks.
+ * revisions, because version 0.1 writes no revisions. `afterRead` follows each plain read, and may discard
+ * the snapshot that the read has taken, together with the transaction's row locks.
  *
  * @internal
  */

@@ -139,6 +139,12 @@ await describeWithServers(["mariadb", "mariadb-11.8", "mysql-8.4", "mysql-9"], "
     await expect(mysqlGuard(billing, { table }).query(stale, "DO 1")).rejects.toMatchObject({
       highest: 34,
     });
+
+    // The check needs no further privilege either.
+    const connection = await connect({ uri: `mysql://billing:Secret-1@127.0.0.1:${server.port}/billing` });
+    await connection.query("START TRANSACTION");
+    await checkMysqlToken(connection, { ...stale, token: 35 }, { table });
+    await connection.query("COMMIT");
   });
 
   test("an empty database named test, which a stock MariaDB shows to everyone, is no second database", async ({
