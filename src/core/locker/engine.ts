@@ -9,11 +9,12 @@ import type { WithReporter, WithSettings, WithSystem } from "./parts.js";
 import type { SeenKey } from "./query/read-locks.js";
 import type { Interruption } from "./time/interruption.js";
 import type { Acquired } from "./vote/outcome.js";
-import type { Call } from "./wait/call.js";
+import type { Call as CallOn, LockTaker } from "./wait/call.js";
 import type { Wait } from "./wait/wait.js";
 
 export interface Engine
   extends
+    LockTaker,
     WithSystem,
     Pick<WithSettings, "resolved" | "quorum" | "clockBounds" | "tryMs">,
     Pick<WithReporter, "reporter"> {
@@ -22,7 +23,7 @@ export interface Engine
   /** Fires when the locker stops starting leaders, which is before `closing` or at the same time. */
   readonly draining: Interruption;
 
-  // Taking locks
+  // Calls
 
   /** Starts a call's time, unless the call began to wait before it got here. */
   begin(key: string, options: ResolvedAcquire, wait?: Wait): Call;
@@ -31,12 +32,6 @@ export interface Engine
    * the locks or none. Reports the leases that the call ends up with, or a single failure.
    */
   run<T extends HeldLease | readonly HeldLease[]>(call: Call, take: () => Promise<T>): Promise<T>;
-  /** Wins the lock on `call.key`. Rejects as `Locker.acquire` does. */
-  win(call: Call): Promise<Acquired>;
-  /** Turns that into a lease, which has no events, logs or metrics unless its call ends up with it. */
-  hold(acquired: Acquired, options: ResolvedAcquire): HeldLease;
-  /** Gives a call's last releases a moment to arrive, unless the backends are silent. */
-  awaitBriefly(ttlMs: number, releases: Promise<unknown>): Promise<void>;
 
   // This locker's own leases
 
@@ -72,7 +67,8 @@ export type Sighting = NonNullable<KeyRecord["lock"]> | "free" | "unknown";
 
 // What those methods take and return, and the functions that work on it
 
-export type { Acquired, Call, HeldLease, SeenKey };
+export type Call = CallOn<Engine>;
+export type { Acquired, HeldLease, SeenKey };
 export type { Lease } from "./lease.js";
 export type { ExtensionOutcome } from "./vote/extend.js";
 export { isLock, type SeenLock } from "./query/read-locks.js";

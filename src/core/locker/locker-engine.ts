@@ -59,8 +59,12 @@ export class LockerEngine implements Engine {
 
   // Taking locks
 
-  begin(key: string, options: ResolvedAcquire, wait: Wait = new Wait(this.#core, options.waitMs)): Call {
-    return new Call(this.#core, this, { key, options, wait });
+  begin(
+    key: string,
+    options: ResolvedAcquire,
+    wait: Wait = new Wait(this.#core, options.waitMs),
+  ): Call<Engine> {
+    return new Call<Engine>(this.#core, this, { key, options, wait });
   }
 
   async run<T extends HeldLease | readonly HeldLease[]>(call: Call, take: () => Promise<T>): Promise<T> {

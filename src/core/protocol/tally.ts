@@ -42,7 +42,7 @@ export type RaiseVote = "raised" | "refused" | "fault";
 export type Verdict = "pending" | "won" | "lost";
 
 /** The state of one backend in an attempt. All but the first four are final. */
-export type VoteState =
+type VoteState =
   /** Has not replied. */
   | "unanswered"
   /** Has granted, and the token is not fixed yet. */
@@ -173,13 +173,8 @@ export function verdict(tally: Tally, now: Instant): Verdict {
   // The deadline is checked first. If the client was paused, a quorum of grants may arrive after those locks
   // have expired and another client has taken the key.
   if (now >= tally.winBefore) return "lost";
-  if (isTokenStored(tally)) return "won";
+  if (hasQuorum(tally, isConfirmed)) return "won";
   return hasQuorum(tally, mayConfirm) ? "pending" : "lost";
-}
-
-/** True if a quorum has the lock, and is known to store the token. */
-export function isTokenStored(tally: Tally): boolean {
-  return hasQuorum(tally, isConfirmed);
 }
 
 function hasQuorum({ quorum, states }: Tally, counts: (state: VoteState) => boolean): boolean {
@@ -195,7 +190,7 @@ function isConfirmed(state: VoteState): boolean {
   return state === "known";
 }
 
-export function mayConfirm(state: VoteState): boolean {
+function mayConfirm(state: VoteState): boolean {
   return (
     isConfirmed(state) ||
     state === "unanswered" ||
@@ -254,7 +249,7 @@ function hasVoted(state: VoteState): boolean {
  * backends that haven't replied.
  */
 export function freeInMs(tally: Tally, presumedMs: readonly number[] = NONE): number | undefined {
-  if (isTokenStored(tally)) return undefined;
+  if (hasQuorum(tally, isConfirmed)) return undefined;
 
   const waitsMs = tally.votes.map((vote, i) => {
     if (vote === undefined) return presumedMs[i] ?? Infinity;

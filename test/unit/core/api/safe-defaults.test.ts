@@ -394,6 +394,27 @@ describe.each(Object.entries(LOCKS))("a finite job under %s", (_, kind) => {
   });
 });
 
+describe("a leader that returns its work", () => {
+  test("stops cleanly if that work rejects with its signal's reason", async () => {
+    const { locker, wait, time, warnings } = await setUp();
+    const stop = new AbortController();
+    const leading = locker.runAsLeader("k", { signal: stop.signal }, ({ signal }) => [
+      once(signal, "abort").then(() => signal.throwIfAborted()),
+    ]);
+    await time.advance(1_000);
+    stop.abort();
+    await wait(leading);
+    expect(warnings()).toEqual([]);
+  });
+
+  test("has failed if that work rejects with an abort error that nobody has asked for", async () => {
+    const { locker, error } = await setUp();
+    const failure = new DOMException("the request was aborted", "AbortError");
+    const call = LEADER["runAsLeader"]?.(locker, {}, () => [Promise.reject(failure)]);
+    expect(await error(Promise.resolve(call?.()))).toBe(failure);
+  });
+});
+
 describe("a drain", () => {
   test.each(Object.entries(LOCKS))(
     "ends, and breaks no job, although overlapping calls of %s keep coming",
