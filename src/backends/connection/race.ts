@@ -13,7 +13,7 @@ export interface RaceOptions<Client> {
   /** Connects, up to the server's first reply. A dial is cancelled by closing its link. */
   readonly dial: (link: Link, server: number) => Promise<Client>;
   readonly connectTimeoutMs: () => number;
-  /** Called once, if the race is still undecided after a second. */
+  /** Called after a second, and at each tick from then on. */
   readonly onSlow: () => void;
   /** Called once, unless the race is stopped first. */
   readonly onEnd: (outcome: RaceOutcome<Client>) => void;
@@ -88,10 +88,6 @@ export class Race<Client> {
     return links.sort((a, b) => b.sockets.bytesRead - a.sockets.bytesRead)[0];
   }
 
-  isPending(link: Link): boolean {
-    return [...this.#pending].some((dial) => dial.link === link);
-  }
-
   stop(): void {
     this.#ticker.clear();
     for (const dial of this.#pending) this.#cancel(dial);
@@ -108,7 +104,7 @@ export class Race<Client> {
     for (const { link } of this.#pending) link.sockets.unref();
     if (this.isSlow) this.#letProcessExit();
     if (this.#silentMs >= STALL_MS) this.#dial();
-    if (this.#elapsedMs === STALL_MS) this.#options.onSlow();
+    if (this.isSlow) this.#options.onSlow();
   }
 
   /**

@@ -3,7 +3,7 @@ import { Agent, request, type IncomingMessage } from "node:http";
 import { Agent as SecureAgent, request as secureRequest } from "node:https";
 import { text } from "node:stream/consumers";
 import type { ConnectionOptions } from "node:tls";
-import type { DialOptions } from "../connection/dialer.js";
+import type { DialOptions } from "../connection/kept-connection.js";
 import { agentOn, connectFaultOf } from "../connection/http-agent.js";
 import type { Link } from "../connection/link.js";
 

@@ -11,7 +11,7 @@ import { mongodb } from "../../../../src/backends/mongodb.js";
 import { mysql } from "../../../../src/backends/mysql.js";
 import { postgres } from "../../../../src/backends/postgres.js";
 import { redis } from "../../../../src/backends/redis.js";
-import { Dialer } from "../../../../src/backends/connection/dialer.js";
+import { KeptConnection } from "../../../../src/backends/connection/kept-connection.js";
 import { loadConfig } from "../../../../src/config/index.js";
 import type { Backend } from "../../../../src/core/store/backend.js";
 import { Sockets } from "../../../../src/backends/connection/sockets.js";
@@ -24,10 +24,10 @@ const { port } = silent.address() as AddressInfo;
 const at = (url: string): string => url.replace("HOST", `127.0.0.1:${port}`);
 
 async function expectTimeout(backend: Backend | undefined, ms: number): Promise<void> {
-  const dial = vi.spyOn(Dialer.prototype, "dial");
+  const dial = vi.spyOn(KeptConnection.prototype, "connect");
   const store = backend?.open(ANY_DEPLOYMENT);
   store?.connectivity?.connect();
-  const dialer = dial.mock.contexts[0] as Dialer<unknown>;
+  const dialer = dial.mock.contexts[0] as KeptConnection<unknown>;
   dial.mockRestore();
   expect(dialer.connectTimeoutMs).toBe(ms);
   await store?.close();
