@@ -3,6 +3,8 @@ import { once } from "node:events";
 
 /** These abort a wait for the lock, and are forwarded to a running command. */
 export const ENDING_SIGNALS: readonly NodeJS.Signals[] = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT"];
+/** These ask a running command to stop. Many commands treat SIGHUP as "reload your configuration" instead. */
+export const STOPPING_SIGNALS: readonly NodeJS.Signals[] = ["SIGINT", "SIGTERM", "SIGQUIT"];
 /** Forwarded to the command's whole process group, as a terminal would do. */
 export const GROUP_SIGNALS: readonly NodeJS.Signals[] = [
   "SIGINT",

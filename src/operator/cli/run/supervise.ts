@@ -6,9 +6,10 @@
  * The command goes through these phases:
  * 1. Gated: its process exists, but waits until the watchdog has the deadlines.
  * 2. Running: each renewal of the lease postpones the deadlines.
- * 3. Terminating: SIGTERM was sent, and SIGKILL follows at `killAt`. There is no way back, even if a renewal
- *    succeeds now. A command that exits and leaves no processes behind skips this phase.
- * 4. Finished: all processes are gone, or have survived SIGKILL for too long.
+ * 3. Lingering: it has exited, and the processes that it left behind have some time to do so too.
+ * 4. Terminating: SIGTERM was sent, and SIGKILL follows at `killAt`. There is no way back, even if a renewal
+ *    succeeds now. A command whose processes all exit in time skips this phase.
+ * 5. Finished: all processes are gone, or have survived SIGKILL for too long.
  */
 import { formatValue, type LossReason, type VoteReport } from "../../../core/errors/errors.js";
 import { explained, mainCause } from "../../../core/errors/main-cause.js";
@@ -19,7 +20,7 @@ import { endingInstants, type EndingInstants, type EndingTimes } from "./kill-de
 import type { GatedCommand } from "./gate.js";
 import { groupOf, livingGroups, signalAll, signalGroup, terminateAll } from "./process-group.js";
 import { before, earlier, instantIn, msUntil, type SharedInstant } from "./shared-clock.js";
-import { LEADER_SIGNALS, PAUSE_REFUSED, PAUSE_SIGNAL } from "../signals.js";
+import { ENDING_SIGNALS, LEADER_SIGNALS, PAUSE_REFUSED, PAUSE_SIGNAL, STOPPING_SIGNALS } from "../signals.js";
 import { printError } from "../output/terminal.js";
 import type { Watchdog, WatchdogEvents } from "./watchdog.js";
 
@@ -51,6 +52,8 @@ export type TerminationCause =
 export interface Outcome {
   /** The command's exit code. Undefined if it survived SIGKILL. */
   readonly exitCode: number | undefined;
+  /** The command itself exited with 0, and nothing had asked it to stop. Any `cause` came after that. */
+  readonly hasSucceeded: boolean;
   readonly cause: TerminationCause | undefined;
   /** If any process is still running, the lock must not be released. */
   readonly allGone: boolean;
@@ -61,6 +64,8 @@ const CHECK_INTERVAL_MS = 100;
 const RECHECK_DELAY_MS = 20;
 /** Time for child processes to exit on their own, such as a `tee` that is flushing a log. */
 const LINGER_MS = 250;
+/** The same after a success, when they may still be doing its work, as in `dump | tee >(xz)`. */
+const LINGER_AFTER_SUCCESS_MS = 10_000;
 /** How long to wait after SIGKILL. A process that survives it belongs to another user, or is stuck in I/O. */
 const GIVE_UP_AFTER_MS = 5_000;
 /** A second Ctrl-C within this time, or within the grace period if that is longer, kills the command. */
@@ -81,6 +86,9 @@ export class Supervisor implements WatchdogEvents {
   #deadline: EndingInstants;
   #termination: { readonly cause: TerminationCause; readonly killAt: SharedInstant } | undefined;
   #exitCode: number | undefined;
+  /** A command that is asked to stop may exit with 0 before it has finished. */
+  #isAskedToStop = false;
+  #hasSucceeded = false;
   #timeoutAt: SharedInstant | undefined;
   #lingerUntil: SharedInstant | undefined;
   /** By the monotonic clock alone, because a killed process can't exit while the host is suspended. */
@@ -111,11 +119,7 @@ export class Supervisor implements WatchdogEvents {
         this.#check();
       }),
     ];
-    void command.ended.then((exitCode) => {
-      this.#exitCode = exitCode;
-      this.#lingerUntil = instantIn(LINGER_MS);
-      this.#check();
-    });
+    void command.ended.then((exitCode) => this.#handleExit(exitCode));
 
     watchdog.reportTo(this);
     this.#check();
@@ -125,10 +129,37 @@ export class Supervisor implements WatchdogEvents {
   signal(signal: NodeJS.Signals): void {
     if (this.#isFinished) return;
     if (signal === PAUSE_SIGNAL) return printError(PAUSE_REFUSED);
+    if (ENDING_SIGNALS.includes(signal) && this.#isWaitingAfterSuccess()) return this.#stopWaiting(signal);
+
+    this.#isAskedToStop ||= STOPPING_SIGNALS.includes(signal);
     if (signal === "SIGINT") return this.#handleCtrlC();
 
     if (!LEADER_SIGNALS.includes(signal)) signalGroup(this.#group, signal);
     else if (this.#exitCode === undefined) this.#parts.command.signal(signal);
+  }
+
+  #handleExit(exitCode: number): void {
+    // If this process was stalled, the watchdog may have sent SIGTERM without our knowing yet.
+    const wasLeftAlone = !this.#isAskedToStop && this.#termination === undefined && !this.#isLosingLock();
+    this.#exitCode = exitCode;
+    this.#hasSucceeded = exitCode === 0 && wasLeftAlone;
+
+    const patientUntil = instantIn(LINGER_AFTER_SUCCESS_MS);
+    this.#lingerUntil = this.#hasSucceeded
+      ? earlier(patientUntil, this.#timeoutAt ?? patientUntil)
+      : instantIn(LINGER_MS);
+    this.#check();
+  }
+
+  #isWaitingAfterSuccess(): boolean {
+    return this.#hasSucceeded && this.#termination === undefined;
+  }
+
+  /** The signal isn't forwarded. If it killed the remaining processes, they would seem to have finished. */
+  #stopWaiting(signal: NodeJS.Signals): void {
+    this.#lingerUntil = instantIn(0);
+    this.#check();
+    if (signal === "SIGINT") this.#interruptedAt = instantIn(0);
   }
 
   /** Forwards the first Ctrl-C, and kills the command on the second. */
@@ -198,7 +229,7 @@ export class Supervisor implements WatchdogEvents {
 
   /** Undefined while the command may keep running. */
   #causeToTerminate(): TerminationCause | undefined {
-    if (this.#lost !== undefined || msUntil(this.#deadline.terminateAt) <= 0) return "lock";
+    if (this.#isLosingLock()) return "lock";
     if (this.#hasTimedOut()) return "timeout";
 
     // Child processes would otherwise keep working after the release, alongside the next holder.
@@ -209,12 +240,17 @@ export class Supervisor implements WatchdogEvents {
   #scheduleCheck(nextSignalAt: SharedInstant): void {
     const dueMs = msUntil(nextSignalAt);
     // Only the command's own exit raises an event. After that, or after SIGKILL, its processes must be
-    // polled.
-    const intervalMs = this.#exitCode !== undefined || dueMs <= 0 ? RECHECK_DELAY_MS : CHECK_INTERVAL_MS;
+    // polled. That scans every process of the host, so the long wait after a success does it less often.
+    const isEnding = this.#exitCode !== undefined && !this.#isWaitingAfterSuccess();
+    const intervalMs = isEnding || dueMs <= 0 ? RECHECK_DELAY_MS : CHECK_INTERVAL_MS;
 
     // setImmediate lets a pending message from the watchdog be read first. It may have sent SIGTERM already.
     const checkAgain = (): void => void setImmediate(() => this.#check());
     this.#timer = setTimeout(checkAgain, dueMs > 0 ? Math.min(intervalMs, dueMs) : intervalMs);
+  }
+
+  #isLosingLock(): boolean {
+    return this.#lost !== undefined || msUntil(this.#deadline.terminateAt) <= 0;
   }
 
   #hasTimedOut(): boolean {
@@ -247,7 +283,12 @@ export class Supervisor implements WatchdogEvents {
   #finish({ allGone }: Pick<Outcome, "allGone">): void {
     this.#isFinished = true;
     for (const stop of this.#stopListening) stop();
-    this.#resolve({ exitCode: this.#exitCode, cause: this.#termination?.cause, allGone });
+    this.#resolve({
+      exitCode: this.#exitCode,
+      hasSucceeded: this.#hasSucceeded,
+      cause: this.#termination?.cause,
+      allGone,
+    });
   }
 
   #terminationText(cause: TerminationCause): string {
