@@ -1,19 +1,20 @@
 /**
- * What the record of a run (`recipes/recorded-run.ts`) says about the job under a minimum hold. No decision
- * about a lock depends on this.
+ * What is known of the job under a minimum hold: from its record for `quorum-lock run`
+ * (`recipes/recorded-run.ts`), and from its owner for a callback. No decision about a lock depends on this.
  */
 import type { KeyStatus } from "./key-status.js";
-import { runIdOf, watchedIdOf } from "./owner.js";
+import { minHoldMsOf, runIdOf } from "./owner.js";
+import { grantedAtMs } from "./token.js";
 
 /**
- * The state of the job under a minimum hold. Only "running" means that a process is using the lock.
- * - "running": its process is alive, or has died within the last `ttlMs`.
- * - "finished": the command of `run --min-hold` has succeeded, or a callback has ended in any way.
- * - "failed": the command of `run --min-hold` has failed, or was stopped.
+ * The state of the job under a minimum hold.
+ * - "running": `run --min-hold` is alive, or has died within the last `ttlMs`.
+ * - "finished": its command has succeeded.
+ * - "failed": its command has failed, or was stopped.
+ * - "unknown": a callback's `minHoldMs` hasn't passed yet. The callback may or may not still be running.
  */
-export type JobState = "running" | "finished" | "failed";
+export type JobState = "running" | "finished" | "failed" | "unknown";
 
-/** The key doesn't name the job's key, because two jobs may share only some of their keys. */
 const RECORD_PREFIX = "quorum-lock#run-";
 
 export function recordKeyOf(runId: string): string {
@@ -24,20 +25,38 @@ export function isRecordKey(key: string): boolean {
   return key.startsWith(RECORD_PREFIX);
 }
 
-/** The key of the record that a held lock names, if it is a minimum hold. */
+/** The key of the record that a held lock names, if it is the hold of `run --min-hold`. */
 export function recordKeyFor({ state, owner = "" }: KeyStatus): string | undefined {
-  const runId = state === "held" ? (runIdOf(owner) ?? watchedIdOf(owner)) : undefined;
+  const runId = state === "held" ? runIdOf(owner) : undefined;
   return runId === undefined ? undefined : recordKeyOf(runId);
 }
 
-/** Undefined if the backends disagree about the record, or too few of them can vote. */
-export function jobState(hold: KeyStatus, record: KeyStatus, maxValidityMs: number): JobState | undefined {
-  const recordsOutcome = runIdOf(hold.owner ?? "") !== undefined;
-  if (record.state === "free") return recordsOutcome ? "failed" : "finished";
-  if (record.state !== "held") return undefined;
+/**
+ * For how long a success is recorded. A running job's record is a lease, and never has more than
+ * `maxValidityMs` left. That of a success does, until `maxValidityMs` after its hold. So a host that is
+ * waiting for a job which has outlasted its hold still sees the success.
+ */
+export function successTtlMs(restOfHoldMs: number, maxValidityMs: number): number {
+  return restOfHoldMs + 2 * maxValidityMs;
+}
 
-  // The record of a success outlasts its hold by `maxValidityMs`. A running job renews both locks, so its
-  // record is at most a third of that ahead.
-  const aheadMs = (record.remainingMs ?? 0) - (hold.remainingMs ?? 0);
-  return recordsOutcome && aheadMs > maxValidityMs / 2 ? "finished" : "running";
+/** See {@link successTtlMs}. `remainingMs` is that of a record. */
+export function isSuccess(remainingMs: number, maxValidityMs: number): boolean {
+  return remainingMs > maxValidityMs;
+}
+
+/** Undefined if the backends disagree about the record, or too few of them can vote. */
+export function stateOfRun(record: KeyStatus, maxValidityMs: number): JobState | undefined {
+  if (record.state === "free") return "failed";
+  if (record.state !== "held") return undefined;
+  return isSuccess(record.remainingMs ?? 0, maxValidityMs) ? "finished" : "running";
+}
+
+/** Undefined unless the lock is within a callback's minimum hold, so that a job that hangs stands out. */
+export function stateOfCallback({ owner = "", token }: KeyStatus, wallMs: number): JobState | undefined {
+  const minHoldMs = minHoldMsOf(owner);
+  if (minHoldMs === undefined || token === undefined) return undefined;
+
+  const sinceMs = grantedAtMs(token, wallMs);
+  return sinceMs !== undefined && wallMs - sinceMs < minHoldMs ? "unknown" : undefined;
 }

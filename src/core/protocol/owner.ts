@@ -3,7 +3,7 @@
  * label. Marks may follow the secret, in this order. A reader ignores those that it doesn't know.
  *
  * - `~120000`: the TTL of a long lock.
- * - `@ID` or `*ID`: the run under a minimum hold, of `quorum-lock run` or of a callback.
+ * - `@ID`: the run of `quorum-lock run` under a minimum hold, or `+300000`: the minimum hold of a callback.
  * - `=web-3/4121`: the host and process id, unless they are the label.
  * - `!`: the writer of a read/write lock.
  *
@@ -14,14 +14,14 @@
 
 /** An owner has at most 255 characters, and percent-encoding can triple a label's length. */
 export const MAX_LABEL_BYTES = 64;
-/** What an owner has left after its secret (32), a long TTL (9) and the id of a run (13). */
+/** What an owner has left after its secret (32), a long TTL (9) and the mark of a minimum hold (13). */
 const MAX_SUFFIX_LENGTH = 255 - 32 - 9 - 13;
 
 const SEPARATOR = ":";
 const WRITER_MARK = "!";
 const RUN_MARK = "@";
-const WATCHED_MARK = "*";
-const WATCHED = /^[^:*]*\*(\w+)/;
+const HOLD_MARK = "+";
+const HOLD = /^[^:+]*\+(\d+)/;
 const RUN = /^[^:@]*@(\w+)/;
 const PROCESS = /^[^:=]*=([\w.-]*)\/(\d+)/;
 /** A label may contain "~" too, so only the secret is searched. */
@@ -71,13 +71,18 @@ export function runIdOf(owner: string): string | undefined {
   return RUN.exec(owner)?.[1];
 }
 
-/** Like {@link runSuffix}, for a run whose record only shows whether it is still running. */
-export function watchedSuffix(runId: string, suffix: string): string {
-  return WATCHED_MARK + runId + suffix;
+/**
+ * Marks an {@link ownerSuffix} with the length of a callback's minimum hold. The mark must not be "*":
+ * version 0.1.0 reads the id of a record there, and shows a job without a record as finished.
+ */
+export function holdSuffix(minHoldMs: number, suffix: string): string {
+  return HOLD_MARK + minHoldMs + suffix;
 }
 
-export function watchedIdOf(owner: string): string | undefined {
-  return WATCHED.exec(owner)?.[1];
+/** The length in an owner's {@link holdSuffix}, or undefined if it has none. */
+export function minHoldMsOf(owner: string): number | undefined {
+  const [, digits] = HOLD.exec(owner) ?? [];
+  return digits === undefined ? undefined : Number(digits);
 }
 
 export function isWriter(owner: string): boolean {

@@ -35,7 +35,13 @@ const STATES: Readonly<Record<KeyReport["state"], { readonly tone: Tone; readonl
   held: { tone: "good", rank: 3 },
   free: { tone: "neutral", rank: 4 },
 };
-const JOBS: Readonly<Record<JobState, Tone>> = { running: "good", finished: "neutral", failed: "doubtful" };
+const JOBS: Readonly<Record<JobState, Status>> = {
+  running: { text: "running", tone: "good" },
+  finished: { text: "finished", tone: "neutral" },
+  failed: { text: "failed", tone: "doubtful" },
+  // The status "unknown" is that of a key for which too few backends can vote.
+  unknown: { text: "min-hold", tone: "neutral" },
+};
 const NONE = "-";
 
 export const NEW = "never used, or lost its data (check that your clients use the same address)";
@@ -64,7 +70,7 @@ export function summarizeLock(report: KeyReport): LockSummary {
   const { key, job, heldSince, remainingMs, waiters, backends, token } = report;
   return {
     key: keyText(key),
-    status: job === undefined ? lockStatus(report) : { text: job, tone: JOBS[job] },
+    status: job === undefined ? lockStatus(report) : JOBS[job],
     holder: ownersOf(report).map(ownerName).join(", ") || NONE,
     heldFor: heldSince === undefined ? NONE : ageText(heldSince),
     expiresIn: remainingMs === undefined ? NONE : roughMs(remainingMs),
@@ -72,6 +78,12 @@ export function summarizeLock(report: KeyReport): LockSummary {
     backends: `${backends.filter(({ kind }) => kind === "locked").length} of ${backends.length}`,
     token: token === undefined ? NONE : String(token),
   };
+}
+
+/** Explains the status "min-hold". Undefined if no lock has it. */
+export function minHoldText(reports: readonly KeyReport[]): string | undefined {
+  if (!reports.some(({ job }) => job === "unknown")) return undefined;
+  return `${JOBS.unknown.text}: the lock is in its minimum hold, and we don't know whether its job is still running`;
 }
 
 type Owner = Pick<KeyReport, "label" | "process" | "ownerHash">;

@@ -10,6 +10,7 @@ import { isDown } from "../../diagnosis/outage.js";
 import {
   coverageText,
   findLocks,
+  minHoldText,
   summarizeLock,
   type FoundLocks,
   type LockSummary,
@@ -34,7 +35,7 @@ export async function list(args: Arguments): Promise<number> {
     const found = await findLocks(locker, { prefix, limit });
     rejectWrongList(found.backends);
     if (args.has("json")) printJson(found);
-    else if (found.reports.length > 0) print(fittedTable(COLUMNS, found.reports.map(summarizeLock)));
+    else if (found.reports.length > 0) printTable(found);
     else if (found.complete && isTerminal()) print("no locks");
 
     if (found.truncated)
@@ -43,6 +44,13 @@ export async function list(args: Arguments): Promise<number> {
     const backends = found.backends.filter(({ backend }) => !isDown(locker, backend));
     throw new CommandLineError(EXIT.unavailable, warningOf({ ...found, backends }) ?? "");
   });
+}
+
+function printTable({ reports }: FoundLocks): void {
+  print(fittedTable(COLUMNS, reports.map(summarizeLock)));
+  // A script may be reading the rows from stdout.
+  const legend = minHoldText(reports);
+  if (legend !== undefined) printError(legend);
 }
 
 function warningOf(found: FoundLocks): string | undefined {

@@ -1,0 +1,174 @@
+/**
+ * Tells a host that has found its key held whether it may skip the job, by the record of the run that holds
+ * the key (`recorded-run.ts`).
+ *
+ * Suppose Kubernetes starts a failed job again during its hold. If that retry skipped like any late host, the
+ * job would count as complete. The record of a killed run lasts for another TTL, which is longer than
+ * Kubernetes waits. So a record only proves that its run is alive once it has been seen to be renewed.
+ */
+import { NoQuorumError } from "../errors/errors.js";
+import type { LockerCore } from "../locker/core.js";
+import { gather } from "../locker/query/query.js";
+import { whyNoQuorum } from "../locker/status/availability.js";
+import { either, sleep, throwIfInterrupted, within } from "../locker/time/interruption.js";
+import { isSuccess, recordKeyOf } from "../protocol/job-state.js";
+import { labelOf, processOf, runIdOf } from "../protocol/owner.js";
+import { isEnough } from "../protocol/quorum.js";
+import { after, type Instant } from "../protocol/time.js";
+import { ttlMsFor } from "../protocol/validity.js";
+import type { KeyRecord } from "../store/backend.js";
+
+const POLL_MS = 500;
+
+/** An earlier run that held the key, and has ended without success. */
+export interface FailedRun {
+  readonly label: string | undefined;
+  readonly process: string | undefined;
+  /** Until its lock ends. Undefined if it has ended already. */
+  readonly remainingMs: number | undefined;
+}
+
+type Lock = NonNullable<KeyRecord["lock"]>;
+/** One backend's lock on a key. */
+type Sighting = Lock | "free" | "unknown";
+
+/** A run, and what each backend has shown of the key that it holds. */
+interface Run {
+  readonly id: string;
+  readonly hold: Lock;
+  readonly holds: readonly Sighting[];
+}
+
+/** What has become of a record. It is "removed" if it is gone before its time, or was never seen. */
+type Fate = "succeeded" | "renewed" | "expired" | "removed";
+
+/**
+ * Resolves to undefined unless the key's holder is a failed run. Beside a live run, that takes until its next
+ * renewal, and beside a killed one, until its record expires. Rejects with `NO_QUORUM` if the backends can't
+ * tell, and with `ABORTED` or `CLOSED`.
+ */
+export async function findFailedRun(
+  core: LockerCore,
+  heldKey: string,
+  signal: AbortSignal,
+): Promise<FailedRun | undefined> {
+  let run = runIn(await locksOn(core, heldKey, signal));
+  while (run !== undefined) {
+    const fate = await awaitFate(core, run, signal);
+    if (fate === "succeeded" || fate === "renewed") return undefined;
+
+    const { hold, holds } = run;
+    const next = runIn(await locksOn(core, heldKey, signal));
+    const who = { label: labelOf(hold.owner), process: processOf(hold.owner) };
+    if (next?.id === run.id) return { ...who, remainingMs: next.hold.remainingMs };
+
+    // A run that has outlasted its hold leaves no lock behind. But neither does another host's attempt, which
+    // has lost to the next run, and has removed its record without starting the job.
+    const hadQuorum = isEnough(core.quorum, holds, (each) => isOwnedBy(each, hold));
+    if (fate === "expired" || (hadQuorum && next === undefined)) return { ...who, remainingMs: undefined };
+    run = next;
+  }
+  return undefined;
+}
+
+/**
+ * Reads a run's record until it is gone, or will last longer than a backend first said. One of the two must
+ * happen by the end that the backend gave, which bounds the wait.
+ */
+async function awaitFate(core: LockerCore, run: Run, signal: AbortSignal): Promise<Fate> {
+  const { system, closing, clockBounds } = core;
+  /** By backend, when the record ends unless it is renewed. */
+  const ends = new Map<number, End>();
+
+  for (; ; await sleep(system, POLL_MS, either(closing, signal))) {
+    const askedAt = system.now();
+    const records = await locksOn(core, recordKeyOf(run.id), signal).catch((error: unknown) => {
+      // The run may survive an outage that is shorter than its record, so that mustn't fail every other host.
+      const mayBeAlive = [...ends.values()].some(({ latest }) => system.now() < latest);
+      if (error instanceof NoQuorumError && mayBeAlive) return undefined;
+      throw error;
+    });
+    if (records === undefined) continue;
+
+    // One backend is enough, because the others may have loaded snapshots from before the success.
+    const locks = records.filter(isLock);
+    if (locks.some(({ remainingMs }) => isSuccess(remainingMs, clockBounds.maxValidityMs)))
+      return "succeeded";
+    if (!isRecorded(core, run, records))
+      return [...ends.values()].some(({ earliest }) => earliest <= system.now()) ? "expired" : "removed";
+
+    for (const [backend, record] of records.entries()) {
+      if (!isLock(record)) continue;
+      const end = ends.get(backend) ?? endOf(core, record, askedAt);
+      if (after(askedAt, record.remainingMs) > end.latest) return "renewed";
+      ends.set(backend, end);
+    }
+  }
+}
+
+/** When a lock expires, on the local clock. */
+interface End {
+  readonly earliest: Instant;
+  readonly latest: Instant;
+}
+
+/**
+ * For a reply that has just arrived. Two readings of `remainingMs` can't simply be compared: etcd and
+ * memcached count in whole seconds, and a slow reply may show a renewed lock with less time left than the
+ * one before.
+ */
+function endOf({ system, clockBounds, resolved }: LockerCore, { remainingMs }: Lock, askedAt: Instant): End {
+  const lateByMs = Math.max(...resolved.backends.map(({ capabilities }) => capabilities.lateByMs));
+  const atMostMs = ttlMsFor(remainingMs, clockBounds) + lateByMs + resolved.deployment.clockSkewMs;
+  return { earliest: after(askedAt, remainingMs), latest: after(system.now(), atMostMs) };
+}
+
+/**
+ * A backend that lacks the hold may have lost the record too. And one that was away when a run failed still
+ * has its record for a while.
+ */
+function isRecorded({ quorum }: LockerCore, { hold, holds }: Run, records: readonly Sighting[]): boolean {
+  const mayHaveRecord = records.map((record, i) => record !== "free" || !isOwnedBy(holds[i], hold));
+  return records.some(isLock) && isEnough(quorum, mayHaveRecord, (each) => each);
+}
+
+/** Undefined if the key is free, or its holder has no record. */
+function runIn(holds: readonly Sighting[]): Run | undefined {
+  const hold = mainLockOf(holds);
+  const id = hold && runIdOf(hold.owner);
+  return hold === undefined || id === undefined ? undefined : { id, hold, holds };
+}
+
+/** Resolves as soon as a quorum shows the same owner, or all backends have answered. */
+async function locksOn(core: LockerCore, key: string, signal: AbortSignal): Promise<readonly Sighting[]> {
+  const gathering = gather(
+    core,
+    (session, requester) => session.inspect(key, requester),
+    (answers) => {
+      const locks = answers.map((each) => (typeof each === "object" ? (each.lock ?? "free") : "unknown"));
+      const main = mainLockOf(locks);
+      const isHeld = main !== undefined && isEnough(core.quorum, locks, (each) => isOwnedBy(each, main));
+      return isHeld || !answers.includes(undefined) ? locks : undefined;
+    },
+  );
+  const seen = await within(core.system, Infinity, either(core.closing, signal), gathering);
+  throwIfInterrupted(core.closing, key, signal);
+  if (seen !== undefined && isEnough(core.quorum, seen, (each) => each !== "unknown")) return seen;
+  throw new NoQuorumError(key, whyNoQuorum(core));
+}
+
+/**
+ * The lock that is on the most backends. In a tie, the newer ones are attempts that it is about to defeat.
+ */
+function mainLockOf(seen: readonly Sighting[]): Lock | undefined {
+  const copiesOf = (lock: Lock): number => seen.filter((each) => isOwnedBy(each, lock)).length;
+  return seen.filter(isLock).sort((a, b) => copiesOf(b) - copiesOf(a) || Number(a.fence - b.fence))[0];
+}
+
+function isLock(seen: Sighting | undefined): seen is Lock {
+  return typeof seen === "object";
+}
+
+function isOwnedBy(seen: Sighting | undefined, { owner }: Lock): boolean {
+  return isLock(seen) && seen.owner === owner;
+}
