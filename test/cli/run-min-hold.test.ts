@@ -4,7 +4,7 @@ import { initServers } from "../tools/init-servers.js";
 import { describeWithServer } from "../tools/servers/needs.js";
 import { waitUntil } from "../tools/servers/wait-until.js";
 import { OTHER, useDeployment } from "./deployment.js";
-import { runArgs, test, type RunningCli } from "./running-cli.js";
+import { MAIN, runArgs, test, type RunningCli } from "./running-cli.js";
 
 const endOf = async (run: RunningCli): Promise<string> =>
   `${await run.exited} ${run.stdout()}${run.stderr()}`.trim();
@@ -49,6 +49,25 @@ await describeWithServer("redis-7", "quorum-lock run --min-hold", (server) => {
     expect(inspected.replaceAll("\n", " ")).toMatch(/held by job-a on \S+:\d+ .*its job has finished/);
   });
 
+  test("doesn't claim to know whether a callback is still running", async ({ cli }) => {
+    const backends = servers.flatMap(({ url }) => ["--backend", url]);
+    const owner = `${OTHER}~600000+600000:web|${Date.now()}000`;
+    for (const each of servers) {
+      await each.cli("SET", "ql:{:callback}:l", owner, "PX", 600_000);
+      await each.cli("SET", "ql:{:callback}:f", owner.split("|")[1] ?? "", "PX", 600_000);
+    }
+    const shown = async (...args: readonly string[]): Promise<string> =>
+      (await endOf(cli([...args, ...backends]))).replaceAll("\n", " ");
+
+    const doubt = "in its minimum hold, and we don't know whether its job is still running";
+    expect(await shown("list", "callback")).toMatch(new RegExp(`callback +min-hold +web .*${doubt}`));
+    expect(await shown("inspect", "callback")).toContain(doubt);
+    expect(await shown("inspect", "callback", "--json")).toMatch(/"job": ?"unknown"/);
+    expect(await shown("release", "callback", "--force")).toMatch(
+      new RegExp(`${doubt}.*does not stop the holder.* detached`),
+    );
+  });
+
   test("fails on servers that may have lost a hold, and says when it will work", async ({ cli, redises }) => {
     const three = await redises(3, { server });
     const ended = await endOf(cli(runArgs(three, "--key report --min-hold 10m", ["echo", "ran"])));
@@ -73,10 +92,10 @@ await describeWithServer("redis-7", "quorum-lock run --min-hold", (server) => {
   test.for([
     ["fails", "", "exit 7"],
     ["times out", "--timeout 100ms", "exec sleep 60"],
+    ["leaves a process that has to be terminated", "--timeout 2s", "sleep 60 &"],
     ["is asked to stop, and exits with 0", "", "trap 'exit 0' TERM; echo stop me; sleep 60 & wait"],
   ] as const)("doesn't let a retry succeed after a run that %s", async ([how, more, script], { cli }) => {
-    const options =
-      `--key ${how.replaceAll(/\W/g, "-")} --key also-${script.length} --min-hold 10m ${more}`.trim();
+    const options = `--key ${how.replaceAll(/\W/g, "-")} --min-hold 10m ${more}`.trim();
     const first = cli(runArgs(servers, options, ["sh", "-c", script]));
     if (script.includes("stop me")) await started(first).then(() => first.signal("SIGTERM"));
     await first.exited;
@@ -87,7 +106,7 @@ await describeWithServer("redis-7", "quorum-lock run --min-hold", (server) => {
 
   test("skips in silence beside a live run, and under a hold that records no run", async ({ cli }) => {
     await started(
-      cli(runArgs(servers, "--key live --min-hold 10m", ["sh", "-c", "echo ran; exec sleep 60"])),
+      cli(runArgs(servers, "--key live --ttl 5s --min-hold 10m", ["sh", "-c", "echo ran; exec sleep 60"])),
     );
     for (const each of servers)
       await each.cli("SET", "ql:{:older}:l", `${OTHER}~600000:web|${Date.now()}000`, "PX", 600_000);
@@ -104,9 +123,7 @@ await describeWithServer("redis-7", "quorum-lock run --min-hold", (server) => {
     );
   });
 
-  test("keeps the hold, if the host is killed, and reports the run as failed once its lease is over", async ({
-    cli,
-  }) => {
+  test("keeps the hold if the host is killed, and fails a retry that comes at once", async ({ cli }) => {
     const options = "--key killed --ttl 3s --min-hold 10m";
     const first = cli(runArgs(servers, options, ["sh", "-c", "echo ran; exec sleep 60"]));
     await started(first);
@@ -115,16 +132,45 @@ await describeWithServer("redis-7", "quorum-lock run --min-hold", (server) => {
     expect(first.stderr()).toContain("its 10m minimum hold has passed");
 
     expect(await leftMs("killed")).toBeGreaterThan(480_000);
-    const hasRecord = async (each: (typeof servers)[number]): Promise<boolean> => {
-      const [, runId] =
-        /@(\w+)/.exec(String(await each.cli("GET", "ql:{:killed}:l"))) ?? expect.fail("no run");
-      return (await each.cli("EXISTS", `ql:{:quorum-lock#run-${runId}}:l`)) === 1;
-    };
-    await waitUntil(
-      { what: "the end of the lease", timeoutMs: 60_000 },
-      async () => !(await Promise.all(servers.map(hasRecord))).includes(true),
-    );
     expect(await endOf(cli(runArgs(servers, options, ["echo", "ran"])))).toMatch(FAILED_BEFORE);
+  });
+
+  test("exits with the code of a signal that ends its wait for a renewal", async ({ cli }) => {
+    const options = "--key waited --min-hold 10m";
+    const first = cli(runArgs(servers, options, ["sh", "-c", "echo ran; exec sleep 60"]));
+    await started(first);
+    first.signal("SIGKILL");
+
+    const retry = cli(runArgs(servers, `${options} --log-level debug`, ["echo", "ran"]));
+    await waitUntil({ what: "the refusal", timeoutMs: 60_000, detail: retry.stderr }, async () =>
+      retry.stderr().includes("acquireFailed"),
+    );
+    retry.signal("SIGTERM");
+    expect([await retry.exited, retry.stdout()]).toEqual([143, ""]);
+  });
+
+  test("refuses several keys, and waits for the second in the form that it advises", async ({ cli }) => {
+    expect(await endOf(cli(runArgs(servers, "--key a --key b --min-hold 1m", ["true"])))).toMatch(
+      /^64 .*takes only one --key.* run --key JOB --min-hold 5m -- quorum-lock run --key OTHER --wait/,
+    );
+
+    const nested = (job: string, wait: string) => {
+      const inner = [
+        process.execPath,
+        MAIN,
+        ...runArgs(servers, `--key orders --wait ${wait}`, ["echo", "ran"]),
+      ];
+      return cli(runArgs(servers, `--key ${job} --key ${job} --min-hold 10m`, inner));
+    };
+    const other = cli(runArgs(servers, "--key orders", ["sh", "-c", "echo started; exec sleep 300"]));
+    await started(other);
+    const patient = nested("patient", "1m");
+    expect(await endOf(nested("impatient", "0s"))).toMatch(/^75 .*"orders"/);
+    expect(await endOf(nested("impatient", "0s"))).toMatch(FAILED_BEFORE);
+
+    other.signal("SIGTERM");
+    expect(await endOf(patient)).toBe("0 ran");
+    expect(await endOf(nested("patient", "1m"))).toBe("0");
   });
 
   test("passes on a failure, and frees the key for the next period although its TTL is longer", async ({

@@ -46,6 +46,21 @@ export const RUN_BUGS: Readonly<Record<string, Edit>> = {
     find: 'if (cause === "lock") return EXIT.lost.code;',
     put: "",
   },
+  "a run whose leftover processes were terminated reports a success": {
+    file: RUN,
+    find: "if (hasKilledLeftovers(outcome)) return EXIT.leftovers.code;",
+    put: "",
+  },
+  "a successful command's leftover processes get no more time than a failed one's": {
+    file: SUPERVISE,
+    find: "instantIn(LINGER_AFTER_SUCCESS_MS)",
+    put: "instantIn(LINGER_MS)",
+  },
+  "a signal is forwarded to leftover processes, which then seem to have finished": {
+    file: SUPERVISE,
+    find: "ENDING_SIGNALS.includes(signal) && this.#isWaitingAfterSuccess()",
+    put: "false",
+  },
   "SIGTERM is forwarded to the whole group": {
     file: SUPERVISE,
     find: "if (!LEADER_SIGNALS.includes(signal))",

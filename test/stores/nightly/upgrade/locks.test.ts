@@ -111,6 +111,8 @@ function itSharesServers(store: StoreOfKind, first: Version, second: Version): v
     await holder.tryWithLock("hold", { minHoldMs: HOUR_MS }, () => ran.push(first.name));
     await rival.tryWithLock("hold", { minHoldMs: HOUR_MS }, () => ran.push(second.name));
     expect(ran).toEqual([first.name]);
+    // Neither version can know what has become of the other's callback.
+    expect(await rival.admin.inspect("hold")).not.toMatchObject({ job: "finished" });
   });
 
   test("a detached lock stays, until the other version releases it", async () => {

@@ -1,7 +1,9 @@
 import { fc } from "../../../tools/fast-check.js";
 import { describe, expect, test } from "vitest";
 import {
+  holdSuffix,
   isReadable,
+  minHoldMsOf,
   labelOf,
   ownerSuffix,
   processOf,
@@ -82,6 +84,14 @@ describe("the process beside a label", () => {
       expect([labelOf(owner), processOf(owner)]).toEqual(["a=b/1 @c!", "web-3:4121"]);
   });
 
+  test("fits beside a callback's hold, which names no record and isn't taken from a label", () => {
+    const suffix = ownerSuffix("+5 *a", "web-3:4121");
+    const owner = SECRET + longTtlMark(60_000, 0) + holdSuffix(2_000, suffix);
+    expect(owner).toBe(`${SECRET}~60000+2000=web-3/4121:+5%20*a`);
+    expect([minHoldMsOf(owner), minHoldMsOf(SECRET + suffix)]).toEqual([2_000, undefined]);
+    expect([runIdOf(owner), processOf(owner)]).toEqual([undefined, "web-3:4121"]);
+  });
+
   test("isn't stored twice, and isn't taken from a label", () => {
     expect(ownerSuffix("web-3:4121", "web-3:4121")).toBe(":web-3:4121");
     expect(processOf(SECRET + ownerSuffix("a=b/1"))).toBeUndefined();
@@ -92,9 +102,11 @@ describe("the process beside a label", () => {
     ["ü".repeat(30), HOST.slice(-19)],
     ["ü".repeat(32), undefined],
   ])("is cut to fit beside %s", (label, shown) => {
-    const suffix = runSuffix("0123456789ab", ownerSuffix(label, HOST));
-    const owner = SECRET + longTtlMark(99_999_999, 0) + suffix;
-    expect(owner).toMatch(/^[!-{}~]{1,255}$/);
-    expect([labelOf(owner), processOf(owner)]).toEqual([label, shown]);
+    const suffix = ownerSuffix(label, HOST);
+    for (const marked of [runSuffix("0123456789ab", suffix), holdSuffix(86_400_000, suffix)]) {
+      const owner = SECRET + longTtlMark(99_999_999, 0) + marked;
+      expect(owner).toMatch(/^[!-{}~]{1,255}$/);
+      expect([labelOf(owner), processOf(owner)]).toEqual([label, shown]);
+    }
   });
 });

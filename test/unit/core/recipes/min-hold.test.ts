@@ -31,7 +31,7 @@ describe.each([
         locker.tryWithLock("k", { minHoldMs }, () => sleep(minHoldMs - 500)),
       throws: (locker) => locker.tryWithLock("k", { minHoldMs }, () => expect.fail("failed")).catch(noWork),
       "releases its lease": (locker) => locker.tryWithLock("k", { minHoldMs }, (lease) => lease.release()),
-      "has several keys": (locker) => locker.tryWithLock(["j", "k"], { minHoldMs }, noWork),
+      "names its key twice": (locker) => locker.tryWithLock(["k", "k"], { minHoldMs }, noWork),
     };
 
   test.each(Object.entries(ENDINGS))("ends on time if the callback %s", async (_how, call) => {
@@ -139,11 +139,33 @@ test("a holder whose lock was taken over doesn't shorten its successor's", async
   expect(await isHeldAt(19_000)).toBe(true);
 });
 
-test("a call that fails to get all of its keys holds none", async () => {
-  const { stage, locker, rival, isHeldAt } = await setUp();
-  await stage.wait(rival.acquire("l"));
-  expect(await stage.wait(locker.tryWithLock(["k", "l"], { minHoldMs: 300_000 }, noWork))).toBeUndefined();
+test.each(["tryWithLock", "withLock"])("%s refuses a hold on several keys", async (method) => {
+  const { stage, locker, isHeldAt } = await setUp();
+  const error = await stage.error(
+    method === "withLock"
+      ? locker.withLock(["k", "l"], { minHoldMs: 300_000, waitMs: 0 }, noWork)
+      : locker.tryWithLock(["k", "l"], { minHoldMs: 300_000 }, noWork),
+  );
+  expect(error).toMatchObject({ code: "INVALID_OPTION", option: "minHoldMs" });
+  expect(error.message).toMatch(/got 2 keys.* tryWithLock\(job, { minHoldMs }, .*withLock\(others/);
   expect(await isHeldAt(1_000)).toBe(false);
+});
+
+test.each([
+  [10_000, "ran"],
+  [100_000, "LOCK_HELD"],
+])("a job isn't skipped if another has a key inside its hold for %i ms: %s", async (otherMs, expected) => {
+  const { stage, locker, rival } = await setUp();
+  void rival.withLock("orders", () => stage.time.sleep(otherMs));
+  await stage.time.advance(100);
+  const job = locker.tryWithLock("k", { minHoldMs: 300_000 }, () =>
+    locker.withLock("orders", { waitMs: 60_000 }, () => "ran"),
+  );
+  const ended = job.then(
+    (tried) => tried?.result,
+    ({ code }: { readonly code: string }) => code,
+  );
+  expect(await stage.wait(ended)).toBe(expected);
 });
 
 test("a call that is aborted before its callback starts leaves no hold", async () => {
@@ -242,13 +264,10 @@ describe("a rival's attempt that has yet to be released", () => {
     return world;
   }
 
-  test.each([
-    ["on one of the two servers that count", ["k"], [1]],
-    ["on a later key", ["j", "k"], [0, 1, 2]],
-  ])("causes no skip if it is %s", async (_, keys, on) => {
-    const { stage, locker } = await blockedOn("k", on);
-    for (const i of on) void stage.time.sleep(3_000).then(() => stage.session(i).release("k", ATTEMPT.owner));
-    expect(await stage.wait(locker.tryWithLock(keys, HOLD, () => "ran"))).toEqual({ result: "ran" });
+  test("causes no skip if it is on one of the two servers that count", async () => {
+    const { stage, locker } = await blockedOn("k", [1]);
+    void stage.time.sleep(3_000).then(() => stage.session(1).release("k", ATTEMPT.owner));
+    expect(await stage.wait(locker.tryWithLock("k", HOLD, () => "ran"))).toEqual({ result: "ran" });
   });
 
   test("causes a skip long before it expires, if it stays", async () => {
@@ -279,7 +298,7 @@ describe("a skip", () => {
     void rival.tryWithLock("k", HOLD, () => new Promise(noWork));
     for (let minutes = 1; minutes <= 20; minutes++) {
       await stage.time.advance(60_000);
-      await stage.wait(locker.tryWithLock(["j", "k"], HOLD, noWork));
+      await stage.wait(locker.tryWithLock("k", HOLD, noWork));
     }
     const message = expect.stringMatching(/held for 6m\d?s?, well beyond its 5m minimum hold/) as string;
     expect(events("warning")).toEqual([{ code: "LONG_HOLD", key: "k", message }]);

@@ -1,25 +1,9 @@
 /** The record that tells a failed run from a live or successful one. */
 import { expect, test } from "vitest";
-import { internalsOf } from "../../../../src/core/locker/hold/internals.js";
-import { resolveTryWithLock } from "../../../../src/core/options/calls.js";
 import { runIdOf } from "../../../../src/core/protocol/owner.js";
-import { findFailedRun, RecordedRun } from "../../../../src/core/recipes/recorded-run.js";
 import { findLocks } from "../../../../src/operator/diagnosis/lock-summary.js";
 import { startedClient, startedStage, type Stage } from "../locker/stage.js";
-
-const OPTIONS = { ttlMs: 5_000, maxValidityMs: 30_000 };
-
-async function startedRun() {
-  const { stage, locker, links } = await startedStage(OPTIONS);
-  const internals = internalsOf(locker);
-  const options = resolveTryWithLock({ minHoldMs: 600_000 }, internals.core.resolved);
-  const run = new RecordedRun(internals, ["k"], options);
-  const held = await stage.wait(run.start());
-  const { core } = internalsOf((await startedClient(stage, OPTIONS)).locker);
-  const looksFailed = async (): Promise<boolean> =>
-    (await stage.wait(findFailedRun(core, "k"))) !== undefined;
-  return { stage, links, run, held, looksFailed };
-}
+import { RUN_OPTIONS, startedRun } from "./started-run.js";
 
 test.each(["succeeds", "fails"])("a run that outlives its record in an outage, and then %s", async (end) => {
   const { stage, links, run, held, looksFailed } = await startedRun();
@@ -47,7 +31,7 @@ test("one record of a success outweighs the servers that only have the hold", as
 
 /** What `list` shows of each key. */
 async function jobsOn(stage: Stage): Promise<readonly string[]> {
-  const { locker } = await startedClient(stage, OPTIONS);
+  const { locker } = await startedClient(stage, RUN_OPTIONS);
   const { reports } = await stage.wait(findLocks(locker, {}));
   return reports.map(({ key, job }) => `${key} ${job}`);
 }
@@ -75,23 +59,43 @@ test("a run that outlasts its hold is still listed as running", async () => {
   }
 });
 
-test.each(["returns", "dies"])("a callback is listed as running until it %s", async (end) => {
-  const { stage, locker, links } = await startedStage(OPTIONS);
-  let finish!: () => void;
-  const work = new Promise<void>((resolve) => (finish = resolve));
-  const call = locker.tryWithLock(["k", "l"], { minHoldMs: 600_000 }, () => work);
-  await stage.wait(locker.acquire("plain", { ttlMs: 600_000, keepAlive: false }));
-  await stage.time.advance(20_000);
-  expect((await jobsOn(stage)).toSorted()).toEqual(["k running", "l running", "plain undefined"]);
+test("a run that has succeeded after its hold is listed as finished, although its lock is still long", async () => {
+  const { stage, run } = await startedRun({ minHoldMs: 2_000, ttlMs: 600_000 });
+  await stage.time.advance(5_000);
+  expect(await jobsOn(stage)).toEqual(["k running"]);
+  await stage.wait(run.recordSuccess());
+  expect(await jobsOn(stage)).toEqual(["k finished"]);
+});
 
-  if (end === "returns") {
-    finish();
-    await stage.wait(call);
-  } else {
-    for (const link of links) link.kill();
-    await stage.time.advance(OPTIONS.ttlMs + 100);
-  }
-  expect((await jobsOn(stage)).toSorted()).toEqual(["k finished", "l finished", "plain undefined"]);
-  const { core } = internalsOf((await startedClient(stage, OPTIONS)).locker);
-  expect(await stage.wait(findFailedRun(core, "k"))).toBeUndefined();
+test.each(["returns", "throws", "dies", "goes on"])(
+  "nothing is claimed about a callback that %s, which has no record",
+  async (end) => {
+    const { stage, locker, links } = await startedStage(RUN_OPTIONS);
+    const work = async (): Promise<void> => {
+      await stage.time.sleep(end === "returns" || end === "throws" ? 10_000 : 700_000);
+      if (end === "throws") throw new Error("failed");
+    };
+    void locker.tryWithLock("k", { minHoldMs: 600_000 }, work).catch(() => undefined);
+    await stage.wait(locker.acquire("plain", { ttlMs: 600_000, keepAlive: false }));
+    await stage.time.advance(5_000);
+    const { keys } = await stage.wait(
+      stage.session(0).list({ prefix: "quorum-lock#run", cursor: undefined, pageSize: 10 }),
+    );
+    expect(keys).toEqual([]);
+
+    if (end === "dies") for (const link of links) link.kill();
+    await stage.time.advance(590_000);
+    expect((await jobsOn(stage)).toSorted()).toEqual(["k unknown", "plain undefined"]);
+  },
+);
+
+test("a callback that outlasts its hold has an ordinary lock, whatever its TTL", async () => {
+  const { stage, locker } = await startedStage(RUN_OPTIONS);
+  const hang = (): Promise<never> => new Promise(() => undefined);
+  void locker.tryWithLock("long", { minHoldMs: 10_000, ttlMs: 600_000 }, hang);
+  void locker.tryWithLock("short", { minHoldMs: 10_000 }, hang);
+  await stage.time.advance(9_000);
+  expect((await jobsOn(stage)).toSorted()).toEqual(["long unknown", "short unknown"]);
+  await stage.time.advance(1_000);
+  expect((await jobsOn(stage)).toSorted()).toEqual(["long undefined", "short undefined"]);
 });

@@ -39,7 +39,7 @@ async function deploy() {
     return promise;
   }
 
-  return { time, instance, passTimeUntil };
+  return { time, host, instance, passTimeUntil };
 }
 
 test.each([undefined, {}, { authorize: true }])(
@@ -129,4 +129,14 @@ test("requests get status 503 once the locker is closed", async () => {
   await passTimeUntil(locker.close());
 
   expect((await send(url)).status).toBe(503);
+});
+
+test("a callback's minimum hold is shown as that, and not as a finished job", async () => {
+  const { host, instance, passTimeUntil } = await deploy();
+  await passTimeUntil(host.tryWithLock("digest", { minHoldMs: 10_000 }, () => undefined));
+  const { url } = await instance();
+
+  const { body } = await passTimeUntil(send(url));
+
+  expect(body).toMatch(/>min-hold<[^]*know whether its job is still running/);
 });

@@ -67,7 +67,7 @@ const MODES = [
   "--key a --permits 2",
   "--key a --leader",
   "--key a --min-hold 1h",
-  "--key a --key b --min-hold 2s",
+  "--key a --key a --min-hold 2s",
 ] as const;
 
 export const scenario = fc.record({
@@ -130,4 +130,17 @@ const FATAL_CASES: readonly Scenario[] = MODES.flatMap((mode, index) =>
   })),
 );
 
-export const WORST_CASES: readonly Scenario[] = [...FATAL_CASES, DRAINING];
+/** A command that succeeds at once, and a child that goes on: briefly, for too long, or until a fault. */
+const LEFTOVER_CASES: readonly Scenario[] = [
+  { runsMs: 9_000, faults: [] },
+  { runsMs: 30_000, faults: [] },
+  { runsMs: 9_000, faults: [{ ...MIDWAY, kind: "signal", signal: "SIGHUP", times: 1 }] as const },
+  ...FATAL_FAULTS.map((fatal) => ({ runsMs: 9_000, faults: [fatal] })),
+].map(({ runsMs, faults }) => ({
+  ...DRAINING,
+  command: { runsMs: 100, onSignal: "dies", exitCode: 0 },
+  child: { runsMs, onSignal: "dies", is: "in the group" },
+  faults: [...faults],
+}));
+
+export const WORST_CASES: readonly Scenario[] = [...FATAL_CASES, DRAINING, ...LEFTOVER_CASES];

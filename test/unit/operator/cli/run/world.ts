@@ -25,6 +25,8 @@ interface Attempt {
   readonly signals: NodeJS.Signals[];
   /** Those that were sent to its child while the command itself was running. */
   readonly childSignals: NodeJS.Signals[];
+  /** When its child first got a signal after the command itself had exited. */
+  leftoverSignalledMs?: number;
   ended?: { readonly atMs: number; readonly code: number };
 }
 
@@ -221,7 +223,10 @@ class World {
         isForeign: child.is === "another user's",
       });
       processes.push(started);
-      started.on("signal", (signal: NodeJS.Signals) => leader.isAlive && attempt.childSignals.push(signal));
+      started.on("signal", (signal: NodeJS.Signals) => {
+        if (leader.isAlive) attempt.childSignals.push(signal);
+        else attempt.leftoverSignalledMs ??= this.#time.trueMs();
+      });
       this.#behave(`its child (${child.is})`, started, { ...child, exitCode: 0 });
     }
     this.#checkLocks();

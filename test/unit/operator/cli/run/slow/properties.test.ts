@@ -8,6 +8,7 @@ import { play, type History, type Oddities } from "../world.js";
 
 /** The clocks are checked every 100 ms, a watchdog may have to start, and SIGKILL takes a moment. */
 const REACTION_MS = 200;
+const LINGER_AFTER_SUCCESS_MS = 10_000;
 
 const PROPERTIES: Readonly<Record<string, (history: History, scenario: Scenario) => boolean>> = {
   // Nothing can kill another user's process, or act while the host is suspended.
@@ -19,6 +20,18 @@ const PROPERTIES: Readonly<Record<string, (history: History, scenario: Scenario)
 
   "the exit code tells the truth": (history, given) =>
     history.exitCode === undefined || truthfulCodes(history, given).includes(history.exitCode),
+
+  "a run whose leftover processes were signalled after a success doesn't exit with 0": (history) => {
+    const last = history.attempts.at(-1);
+    return history.exitCode !== 0 || !hasSucceeded(last, history) || last?.leftoverSignalledMs === undefined;
+  },
+
+  "leftover processes get ten seconds after a success": (history, { timeoutMs }) => {
+    const last = history.attempts.at(-1);
+    if (!hasSucceeded(last, history) || history.faults.length > 0 || timeoutMs !== undefined) return true;
+    const givenMs = (last?.leftoverSignalledMs ?? Infinity) - (last?.ended?.atMs ?? 0);
+    return givenMs > LINGER_AFTER_SUCCESS_MS - REACTION_MS;
+  },
 
   "the command starts only once, unless it leads": ({ attempts }, { mode }) =>
     mode.includes("--leader") || attempts.length <= 1,
@@ -62,7 +75,7 @@ function itKeepsItsPromises(scenarios: number): void {
 /** The exit codes whose documented meaning fits what has happened. */
 function truthfulCodes(
   { attempts, faults }: History,
-  { mode, rival, timeoutMs }: Scenario,
+  { mode, rival, timeoutMs, child }: Scenario,
 ): readonly number[] {
   const last = attempts.at(-1);
   const userSignals = faults.flatMap((fault) =>
@@ -72,6 +85,7 @@ function truthfulCodes(
     userSignals.some((each) => each === signal || (each === "SIGINT" && signal === "SIGKILL"));
   const wasLeftAlone = last?.signals.every(isForwarded) === true;
   const ranMs = last === undefined ? 0 : (last.ended?.atMs ?? Infinity) - last.startedMs;
+  const hasLeftovers = child !== undefined && (child.runsMs >= ranMs || faults.some(stopsHolder));
   const mayHaveWaited = last === undefined || mode.includes("--leader");
 
   const hitServers = new Set(faults.flatMap((fault) => ("servers" in fault ? fault.servers.split("") : [])));
@@ -83,6 +97,7 @@ function truthfulCodes(
 
   return [
     wasLeftAlone && last.ended?.code,
+    wasLeftAlone && last.ended?.code === 0 && hasLeftovers && EXIT.leftovers.code,
     ...userSignals.map(signalExitCode),
     // A second Ctrl-C kills a command that is still waiting at its gate.
     last === undefined && isForwarded("SIGKILL") && signalExitCode("SIGKILL"),
@@ -96,6 +111,15 @@ function truthfulCodes(
   ].filter((code) => typeof code === "number");
 }
 
+/** True if the command itself exited with 0, and nobody had asked it or quorum-lock to stop by then. */
+function hasSucceeded(attempt: History["attempts"][number] | undefined, { lines }: History): boolean {
+  const exitAt = lines.findLastIndex((line) => line.endsWith("the command exits with 0"));
+  const stopAt = lines.findIndex((line) => /quorum-lock gets SIG(TERM|INT)/.test(line));
+  // quorum-lock only learns of an exit when it runs, so after a stall it may see a later signal first.
+  const hasStalled = lines.some((line) => /FAULT: (stopped holder|suspended host)/.test(line));
+  return attempt?.ended?.code === 0 && (stopAt < 0 || (stopAt > exitAt && !hasStalled));
+}
+
 function stopsHolder(fault: Fault): boolean {
   return fault.kind === "stopped holder" || fault.kind === "suspended host";
 }
@@ -106,6 +130,10 @@ describe("in more scenarios", { tags: ["nightly"] }, () => itKeepsItsPromises(5_
 const stubborn = (runsMs: number) => ({ runsMs, onSignal: "ignores", exitCode: 0 }) as const;
 const at = (afterMs: number) => ({ afterMs, isFromLaunch: false, times: 1 }) as const;
 const ctrlC = (afterMs: number): Fault => ({ ...at(afterMs), kind: "signal", signal: "SIGINT" });
+const leaving = (runsMs: number): Partial<Scenario> => ({
+  command: stubborn(100),
+  child: { runsMs, onSignal: "dies", is: "in the group" },
+});
 const PLAIN: Scenario = {
   mode: "--key a",
   ttlMs: 6_000,
@@ -157,6 +185,40 @@ test.each<readonly [string, Partial<Scenario> & Oddities, exitCode: number | und
     },
     0,
     /the command gets SIGTERM\n.*the command exits with 0[^]*its child .* dies of SIGTERM/,
+  ],
+  ["waits for what a successful command has left", leaving(10_000), 0, /its child .* exits with 0/],
+  [
+    "fails if it has to terminate that after ten seconds",
+    leaving(10_300),
+    EXIT.leftovers.code,
+    / 10\.[12]\d+s +its child .* dies of SIGTERM[^]*the command itself succeeded/,
+  ],
+  [
+    "ends that wait at its --timeout",
+    { ...leaving(9_000), timeoutMs: 2_000 },
+    EXIT.leftovers.code,
+    / 2\.[01]\d+s +its child .* dies of SIGTERM/,
+  ],
+  ...(["SIGTERM", "SIGINT", "SIGHUP"] as const).map(
+    (signal) =>
+      [
+        `ends that wait on ${signal}`,
+        { ...leaving(9_000), faults: [{ ...at(2_000), kind: "signal", signal }] as Fault[] },
+        EXIT.leftovers.code,
+        / 2\.[01]\d+s +its child .* dies of SIGTERM/,
+      ] as const,
+  ),
+  [
+    "ends that wait if the lock is lost, and doesn't repeat a leader's command",
+    { ...leaving(9_000), mode: "--key a --leader", faults: [{ ...at(500), kind: "forced release", key: 0 }] },
+    EXIT.leftovers.code,
+    /was revoked[^]*the command itself succeeded/,
+  ],
+  [
+    "doesn't wait for what a failed command has left",
+    { ...leaving(9_000), command: { ...stubborn(100), exitCode: 3 } },
+    3,
+    / 0\.[34]\d+s +its child .* dies of SIGTERM/,
   ],
   [
     "sends Ctrl-C to the whole group",

@@ -1,0 +1,157 @@
+/** What a host learns of the run that holds its key, and how long that takes. */
+import { describe, expect, test } from "vitest";
+import { runIdOf } from "../../../../src/core/protocol/owner.js";
+import { startedClient } from "../locker/stage.js";
+import { RUN_OPTIONS, runOn, startedRun } from "./started-run.js";
+
+describe.each([
+  { minHoldMs: 600_000, ttlMs: 1_000 },
+  { minHoldMs: 600_000, ttlMs: 30_000 },
+  { minHoldMs: 2_000, ttlMs: 30_000 },
+  { minHoldMs: 2_000, ttlMs: 600_000 },
+])("with a hold of $minHoldMs ms and a TTL of $ttlMs ms", (times) => {
+  const leaseMs = Math.min(times.ttlMs, RUN_OPTIONS.maxValidityMs);
+  const AFTER_SHORT_HOLD_MS = 3_000;
+
+  test("a live run is skipped, once its record has been renewed", async () => {
+    const { stage, find } = await startedRun(times);
+    const found = find();
+    const waitedMs = await stage.lasting(found);
+    expect(await found).toBeUndefined();
+    expect(waitedMs).toBeGreaterThan(leaseMs / 4);
+    expect(waitedMs).toBeLessThan(leaseMs / 3 + 2_000);
+  });
+
+  test("a killed run has failed, once its record has expired", async () => {
+    const { stage, find, kill } = await startedRun(times);
+    await stage.time.advance(AFTER_SHORT_HOLD_MS);
+    kill();
+    const found = find();
+    expect(await stage.lasting(found)).toBeLessThan(leaseMs + 1_000);
+    const isStillLocked = Math.max(times.minHoldMs, times.ttlMs) > 30_000;
+    expect(await found).toMatchObject({ remainingMs: isStillLocked ? expect.any(Number) : undefined });
+  });
+
+  test.each(["succeeds", "fails"])("the wait ends when the run %s", async (end) => {
+    const { stage, run, held, find } = await startedRun(times);
+    await stage.time.advance(AFTER_SHORT_HOLD_MS);
+    const found = find();
+    await stage.time.advance(100);
+
+    if (end === "succeeds") await stage.wait(run.recordSuccess());
+    await stage.wait(run.end());
+    await stage.wait(held.release());
+    expect(await stage.lasting(found)).toBeLessThan(600);
+    expect((await found) !== undefined).toBe(end === "fails");
+  });
+
+  test("a success is skipped at once, even if it came after the hold", async () => {
+    const { stage, run, find } = await startedRun(times);
+    await stage.time.advance(AFTER_SHORT_HOLD_MS);
+    await stage.wait(run.recordSuccess());
+    await stage.time.advance(100);
+    const found = find();
+    expect([await stage.lasting(found), await found]).toEqual([0, undefined]);
+  });
+});
+
+const DEFAULT_TTL = { ttlMs: 30_000 };
+
+describe.each(["live", "killed"])("a %s run is recognized", (kind) => {
+  async function started() {
+    const world = await startedRun(DEFAULT_TTL);
+    if (kind === "killed") world.kill();
+    return world;
+  }
+
+  test.each(["kill", "hang"] as const)("without one server (%s)", async (fault) => {
+    const { late, looksFailed } = await started();
+    late.links[0]?.[fault]();
+    expect(await looksFailed()).toBe(kind === "killed");
+  });
+
+  test("if the servers' delays vary by more than the time between two reads", async () => {
+    const { late, looksFailed } = await started();
+    for (const link of late.links) link.setDelay({ toMs: [1, 900], backMs: [1, 900] });
+    expect(await looksFailed()).toBe(kind === "killed");
+  });
+
+  test("after an outage that is shorter than its record", async () => {
+    const { stage, late, find } = await started();
+    const found = find();
+    await stage.time.advance(1_000);
+    for (const link of late.links) link.kill();
+    await stage.time.advance(12_000);
+    for (const link of late.links) link.revive();
+    expect((await stage.wait(found)) !== undefined).toBe(kind === "killed");
+  });
+});
+
+test("a server whose clock is read a little early doesn't make a killed run look renewed", async () => {
+  const { stage, find, kill } = await startedRun(DEFAULT_TTL);
+  kill();
+  const found = find();
+  await stage.time.advance(2_200);
+  stage.aheadMs.fill(-900);
+  expect(await stage.wait(found)).toBeDefined();
+});
+
+test("an outage that outlasts the record is reported", async () => {
+  const { stage, late, find } = await startedRun(DEFAULT_TTL);
+  const found = find();
+  await stage.time.advance(1_000);
+  for (const link of late.links) link.hang();
+  expect(await stage.lasting(found.catch(() => undefined))).toBeLessThan(35_000);
+  await expect(found).rejects.toMatchObject({ code: "NO_QUORUM" });
+});
+
+test.each(["answer", "hang"])("a signal ends the wait at once, while the servers %s", async (servers) => {
+  const { stage, late, find } = await startedRun(DEFAULT_TTL);
+  const controller = new AbortController();
+  const found = find(controller.signal);
+  if (servers === "hang") for (const link of late.links) link.hang();
+  await stage.time.advance(700);
+  controller.abort();
+  expect(await stage.lasting(found.catch(() => undefined))).toBe(0);
+  await expect(found).rejects.toMatchObject({ code: "ABORTED" });
+});
+
+test("a run that was killed after its hold has failed, even if the next run has started by then", async () => {
+  const { stage, find, kill } = await startedRun({ minHoldMs: 2_000, ...DEFAULT_TTL });
+  await stage.time.advance(3_000);
+  kill();
+  const found = find();
+  const next = await startedClient(stage, RUN_OPTIONS);
+  await stage.wait(next.locker.admin.forceRelease("k"));
+  await stage.wait(runOn(next.locker).start());
+  expect(await stage.wait(found)).toMatchObject({ remainingMs: undefined });
+});
+
+test.each(["another run wins", "nobody has won yet"])(
+  "an attempt that gives up is no failed run, if %s",
+  async (outcome) => {
+    const { stage, find, kill } = await startedRun(DEFAULT_TTL);
+    const recordKey = `quorum-lock#run-${runIdOf((await stage.owners("k"))[0] ?? "")}`;
+    const remove = (key: string, servers: readonly number[]) =>
+      stage.wait(Promise.all(servers.map((i) => stage.session(i).forceRelease(key))));
+    const winner = await startedClient(stage, RUN_OPTIONS);
+    // What is left looks like an attempt: a record, and the vote of one server.
+    kill();
+    await remove("k", [1, 2]);
+    const found = find();
+    await stage.time.advance(100);
+
+    await remove("k", [0]);
+    await remove(recordKey, [0, 1, 2]);
+    if (outcome === "another run wins") await stage.wait(runOn(winner.locker).start());
+    expect(await stage.wait(found)).toBeUndefined();
+  },
+);
+
+test("a callback's hold is skipped at once", async () => {
+  const { stage, late, find } = await startedRun();
+  await stage.wait(late.locker.admin.forceRelease("k"));
+  await stage.wait(late.locker.tryWithLock("k", { minHoldMs: 60_000 }, () => undefined));
+  const found = find();
+  expect([await stage.lasting(found), await found]).toEqual([0, undefined]);
+});

@@ -1,0 +1,28 @@
+/** A run of `quorum-lock run --min-hold` on the key "k", and a second host that finds that key held. */
+import { internalsOf } from "../../../../src/core/locker/hold/internals.js";
+import { resolveAcquire } from "../../../../src/core/options/calls.js";
+import { findFailedRun } from "../../../../src/core/recipes/failed-run.js";
+import { RecordedRun } from "../../../../src/core/recipes/recorded-run.js";
+import type { Locker } from "../../../../src/index.js";
+import { startedClient, startedStage } from "../locker/stage.js";
+
+export const RUN_OPTIONS = { ttlMs: 5_000, maxValidityMs: 30_000 };
+
+export function runOn(locker: Locker, { minHoldMs = 600_000, ttlMs = RUN_OPTIONS.ttlMs } = {}): RecordedRun {
+  const internals = internalsOf(locker);
+  const options = resolveAcquire({ waitMs: 0, ttlMs }, internals.core.resolved, "callback");
+  return new RecordedRun(internals, "k", { ...options, minHoldMs });
+}
+
+export async function startedRun(times?: Parameters<typeof runOn>[1]) {
+  const { stage, locker, links } = await startedStage(RUN_OPTIONS);
+  const late = await startedClient(stage, RUN_OPTIONS);
+  const run = runOn(locker, times);
+  const held = await stage.wait(run.start());
+
+  const find = (signal = new AbortController().signal) =>
+    findFailedRun(internalsOf(late.locker).core, "k", signal);
+  const looksFailed = async (): Promise<boolean> => (await stage.wait(find())) !== undefined;
+  const kill = (): void => links.forEach((link) => link.kill());
+  return { stage, links, late, run, held, find, looksFailed, kill };
+}
