@@ -1,71 +1,75 @@
 /** A call that needs several locks never starts with one that has expired while it waited for the others. */
 import { expect, test } from "vitest";
-import type { Locker } from "../../../../src/index.js";
-import { createStage, startedClient, type Stage } from "../locker/stage.js";
+import { BackendError } from "../../../../src/core/errors/errors.js";
+import type { FastPath } from "../../../../src/core/store/store.js";
+import type { Backend, Locker } from "../../../../src/index.js";
+import { SLOTS } from "../../../../src/core/recipes/read-write.js";
+import { createStage, startedClient } from "../locker/stage.js";
 
-const OPTIONS = { ttlMs: 500, waitMs: 10_000 };
-type Job = (lease: { assertHeld(): void }) => unknown;
+const OPTIONS = { ttlMs: 500, waitMs: 3_000 };
 
-interface Situation {
-  /** Keeps the call from its last part for 400 ms. */
-  block(other: Locker, work: () => Promise<void>): Promise<unknown>;
-  call(locker: Locker, job: Job): Promise<unknown>;
-}
-
-const read = (other: Locker, work: () => Promise<void>) => other.readWriteLock("k").withRead(work);
-const SITUATIONS: Record<string, Situation> = {
-  "a writer": { block: read, call: (locker, job) => locker.readWriteLock("k").withWrite(OPTIONS, job) },
-  // The plain lock lasts, so that only its slots expire.
-  "a writer that has borrowed its plain lock": {
-    block: read,
-    call: (locker, job) =>
-      locker.withLock("k", { ttlMs: 60_000, reentrant: true }, () =>
-        locker.readWriteLock("k").withWrite({ ...OPTIONS, reentrant: true }, job),
-      ),
-  },
-  "a list of keys": {
-    block: (other, work) => other.withLock("b", work),
-    call: (locker, job) => locker.withLock(["a", "b"], OPTIONS, job),
-  },
-};
-
-async function distantClient(stage: Stage, oneWayMs: number) {
-  const client = await startedClient(stage);
-  for (const link of client.links)
-    link.setDelay({ toMs: [oneWayMs, oneWayMs], backMs: [oneWayMs, oneWayMs] });
-  return client;
-}
-
-test.for(Object.entries(SITUATIONS))(
-  "%s starts over if its process stalls until an earlier part has expired",
-  async ([, situation]) => {
-    for (let stallAtMs = 10; stallAtMs < 400; stallAtMs += 20) {
-      const stage = createStage({ n: 1 });
-      const [other, { locker, process }] = [await distantClient(stage, 1), await distantClient(stage, 20)];
-      void situation.block(other.locker, () => stage.time.sleep(400));
-      await stage.time.advance(10);
-
-      const running = situation.call(locker, (lease) => (lease.assertHeld(), "ran"));
-      await stage.time.advance(stallAtMs);
-      process.stall(520);
-      expect(await stage.wait(running), `a stall after ${stallAtMs} ms`).toBe("ran");
-    }
-  },
-);
-
-test("a writer starts over if only its plain lock is lost while it waits for a reader", async () => {
+async function setUp() {
   const stage = createStage({ n: 1 });
-  const [other, { locker }] = [await distantClient(stage, 1), await distantClient(stage, 1)];
-  const steps: string[] = [];
-  void read(other.locker, () => stage.time.sleep(600));
-  await stage.time.advance(10);
-  const writing = locker.readWriteLock("k").withWrite(OPTIONS, () => steps.push("the writer starts"));
+  const other = (await startedClient(stage, { ttlMs: 10_000 })).locker;
 
-  await stage.time.advance(50);
-  await stage.session(0).forceRelease("k");
-  await stage.wait(
-    other.locker.withLock("k", () => stage.time.sleep(2_000).then(() => steps.push("plain ends"))),
+  // From here on, new clients can't renew the keys that the test names.
+  const unrenewable = new Set<string>();
+  const refused = new Set<string>();
+  const backend = stage.memoryBackends[0] as Backend;
+  const { open } = backend;
+  const openRefusing: Backend["open"] = (deployment) => {
+    const store = open(deployment);
+    const fast = store.fast as FastPath;
+    const extend: FastPath["extend"] = async (request, ...rest) => {
+      if (!unrenewable.has(request.key)) return fast.extend(request, ...rest);
+      refused.add(request.key);
+      throw new BackendError("BACKEND_WRONG_TYPE", { backend: backend.name, detail: "not this key" });
+    };
+    return { ...store, fast: { ...fast, extend } };
+  };
+  Object.assign(backend, { open: openRefusing });
+  const { locker } = await startedClient(stage);
+
+  /** Lets the leases on these keys expire, and expects the call to start with valid ones all the same. */
+  async function expectStartsOver(running: Promise<unknown>, keys: readonly string[]): Promise<void> {
+    for (const key of keys) unrenewable.add(key);
+    await stage.time.advance(600);
+    unrenewable.clear();
+    expect(refused.size).toBeGreaterThan(0);
+    expect(await stage.wait(running)).toBe("ran");
+  }
+  return { stage, other, locker, expectStartsOver };
+}
+
+const job = (lease: { assertHeld(): void }): string => (lease.assertHeld(), "ran");
+const write = (locker: Locker) => locker.readWriteLock("k").withWrite(OPTIONS, job);
+const writeInside = (locker: Locker) =>
+  locker.withLock("k", { reentrant: true }, () =>
+    locker.readWriteLock("k").withWrite({ ...OPTIONS, reentrant: true }, job),
   );
-  await stage.wait(writing);
-  expect(steps).toEqual(["plain ends", "the writer starts"]);
+const slots = Array.from({ length: SLOTS }, (_, i) => `k#slot-${i + 1}`);
+
+test.for([
+  { what: "its plain lock", keys: ["k"], call: write },
+  { what: "its slots", keys: slots, call: write },
+  { what: "its slots, beside a borrowed plain lock", keys: slots, call: writeInside },
+])("a writer that waits for a reader starts over after the expiry of $what", async ({ keys, call }) => {
+  const { stage, other, locker, expectStartsOver } = await setUp();
+  void other.readWriteLock("k").withRead(() => stage.time.sleep(800));
+  await stage.time.advance(10);
+  await expectStartsOver(call(locker), keys);
+});
+
+test("a list of keys starts over if the first has expired while it waited for the second", async () => {
+  const { stage, other, locker, expectStartsOver } = await setUp();
+  const holdFor = (key: string, ms: number): void => void other.withLock(key, () => stage.time.sleep(ms));
+  // The keys are never free at once, so the call ends up keeping "a" while it waits for "b".
+  holdFor("b", 1_200);
+  await stage.time.advance(10);
+  const running = locker.withLock(["a", "b"], OPTIONS, job);
+  await stage.time.advance(1_100);
+  holdFor("a", 200);
+  holdFor("b", 1_000);
+  await stage.time.advance(250);
+  await expectStartsOver(running, ["a"]);
 });
