@@ -16,7 +16,6 @@ import {
   type ScopeOptions,
 } from "../locker/engine.js";
 import type { ResolvedCallback } from "../options/calls.js";
-import { isRecordKey } from "../protocol/job-state.js";
 import { acquireKeys } from "./acquire-keys.js";
 
 /** The innermost comes first. All lockers share it, because each storage slows down every promise. */
@@ -201,6 +200,6 @@ export function isInsidePlain(engine: Engine, name: string): boolean {
   // stack doesn't tell whose callback we are in, so a writer that may be in another key's just waits.
   const unfollowed = unfollowedBy.get(engine) ?? [];
   if (!unfollowed.includes(name) || Scope.find(engine, () => true) !== undefined) return false;
-  const held = [...engine.heldKeys()].filter((key) => !isRecordKey(key));
+  const held = [...engine.heldKeys()];
   return held.includes(name) && held.every((key) => unfollowed.includes(key)) && isInsideCallback();
 }
