@@ -1,4 +1,4 @@
-/** Every way of setting a connect timeout reaches the dialer, and a dial knows what it is waiting for. */
+/** Every way of setting a connect timeout reaches the connection, and a dial knows what it is waiting for. */
 import { createServer, Socket, type AddressInfo } from "node:net";
 import { Redis } from "ioredis";
 import { MongoClient } from "mongodb";
@@ -27,9 +27,9 @@ async function expectTimeout(backend: Backend | undefined, ms: number): Promise<
   const dial = vi.spyOn(KeptConnection.prototype, "connect");
   const store = backend?.open(ANY_DEPLOYMENT);
   store?.connectivity?.connect();
-  const dialer = dial.mock.contexts[0] as KeptConnection<unknown>;
+  const kept = dial.mock.contexts[0] as KeptConnection<unknown>;
   dial.mockRestore();
-  expect(dialer.connectTimeoutMs).toBe(ms);
+  expect(kept.connectTimeoutMs).toBe(ms);
   await store?.close();
 }
 
