@@ -316,7 +316,9 @@ export const STAMP_BUGS: readonly StampBug[] = [
   },
   {
     without: "a stored age names its incarnation",
-    edits: [edit(METADATA, "name === incarnation.slice(-INTACT_NAME_LENGTH)", "name !== undefined")],
+    edits: [
+      edit(`${METADATA}-format`, "name === incarnation.slice(-INTACT_NAME_LENGTH)", "name !== undefined"),
+    ],
     incident: "all servers restart from snapshots that predate a hold",
     harm: RAN_TWICE,
   },

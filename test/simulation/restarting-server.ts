@@ -5,7 +5,7 @@
 import { memory, type MemoryBackend } from "../../src/backends/memory.js";
 import { BackendError } from "../../src/core/errors/errors.js";
 import type { LockRecord } from "../../src/core/protocol/lock-record.js";
-import { parseMetadata } from "../../src/core/protocol/metadata.js";
+import { parseMetadata } from "../../src/core/protocol/metadata-format.js";
 import type { Stamp } from "../../src/core/protocol/stamp.js";
 import type { Backend } from "../../src/core/store/backend.js";
 import type { Records, Store } from "../../src/core/store/store.js";

@@ -3,7 +3,7 @@
  * quarantine, because etcd exposes no clock.
  */
 import { randomBytes } from "node:crypto";
-import { formatMetadata, parseMetadata } from "../../core/protocol/metadata.js";
+import { formatMetadata, parseMetadata } from "../../core/protocol/metadata-format.js";
 import type { Read, Swapped } from "../../core/store/store.js";
 import { orDenied } from "../../core/store/backend-errors.js";
 import type { EtcdHeader } from "./client.js";

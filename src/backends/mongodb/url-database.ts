@@ -9,7 +9,7 @@
  */
 import { BackendError, formatValue } from "../../core/errors/errors.js";
 import { appendToUrl } from "../../core/errors/remedies.js";
-import { parseMetadata } from "../../core/protocol/metadata.js";
+import { parseMetadata } from "../../core/protocol/metadata-format.js";
 import type { Found } from "./client.js";
 
 export interface DatabaseChoice {

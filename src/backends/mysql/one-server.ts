@@ -4,7 +4,7 @@
  * end.
  */
 import { BackendError } from "../../core/errors/errors.js";
-import { isIncarnationOf, parseMetadata } from "../../core/protocol/metadata.js";
+import { isIncarnationOf, parseMetadata } from "../../core/protocol/metadata-format.js";
 import type { Read } from "../../core/store/store.js";
 import { realTime } from "../../core/runtime/real-time.js";
 

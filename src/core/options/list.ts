@@ -2,7 +2,7 @@
 import { hash } from "node:crypto";
 import { nameWithoutKind } from "../errors/backend-name.js";
 import { InvalidOptionError } from "../errors/errors.js";
-import { LIST_SEPARATOR } from "../protocol/metadata.js";
+import { LIST_SEPARATOR } from "../protocol/metadata-format.js";
 import { withServer } from "../store/address.js";
 import type { Backend, Deployment, RestartGuard } from "../store/backend.js";
 

@@ -65,8 +65,7 @@ export function stampOf(list: List, founders: readonly string[] = []): Stamp {
 
 /**
  * Marks founders that only passed for new because they were intact. They may have restarted a minute ago, and
- * have lost an hour's hold. It is stored among their names, because every version copies those from stamp to
- * stamp.
+ * have lost an hour's hold. It is stored among their names (`metadata-format.ts`).
  */
 const UNVOUCHED = "unvouched";
 

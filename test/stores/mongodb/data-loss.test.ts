@@ -4,7 +4,7 @@ import { expect } from "vitest";
 import { METADATA, type Collection } from "../../../src/backends/mongodb/client.js";
 import { updateAll } from "../../../src/backends/mongodb/update-all.js";
 import { SCANNED_PER_LISTED_KEY } from "../../../src/backends/shared/listing.js";
-import { formatMetadata, parseMetadata, type Metadata } from "../../../src/core/protocol/metadata.js";
+import { formatMetadata, parseMetadata, type Metadata } from "../../../src/core/protocol/metadata-format.js";
 import { acquire, ALICE, expectFault, grant, putInService } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { pendingWrites } from "../every/pending-writes.js";

@@ -1,6 +1,6 @@
 /** A change of the list on servers that write snapshots. No restart may bring back a previous stamp. */
 import { describe, expect } from "vitest";
-import { parseMetadata } from "../../../src/core/protocol/metadata.js";
+import { parseMetadata } from "../../../src/core/protocol/metadata-format.js";
 import type { Stamp } from "../../../src/core/protocol/stamp.js";
 import type { ChangeProgress } from "../../../src/core/admin/index.js";
 import type { RunningRedis } from "../../tools/servers/redis-server.js";

@@ -36,7 +36,7 @@ await describeWithServer("redis-7", "after a review", () => {
     const c = client(await server());
     const lua = LUA.read.replace("run_id:", "no_such_line:");
     const [, , incarnation, why] = (await c.eval(lua, 1, "ql:meta", "1", "")) as readonly unknown[];
-    expect([incarnation, why]).toEqual([null, "INFO reports no run_id or no master_replid"]);
+    expect([incarnation, why]).toEqual([null, "INFO reports no run_id"]);
   });
 
   test("a server that was read-only for a moment is checked before it grants again", async ({

@@ -29,7 +29,7 @@ local function mayVote()
   metadataMatches = expectedMetadata == '' or redis.call('GET', KEYS[#KEYS]) == expectedMetadata
   if metadataMatches and checksIncarnation then
     --- @include includes/incarnation
-    -- As isRecordOf in core/protocol/metadata.ts: the origin directly follows "ql1 v".
+    -- As isRecordOf in core/protocol/metadata-format.ts: the origin directly follows "ql1 v".
     metadataMatches = find(expectedMetadata, '.' .. (currentIncarnation() or ' ') .. '.', 1, true) == #'ql1 v' + 1
   end
   return metadataMatches

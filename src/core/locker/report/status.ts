@@ -1,5 +1,5 @@
 /** A snapshot of what a locker knows. Reading it sends no requests. */
-import { isAfterEviction } from "../../protocol/metadata.js";
+import { isAfterEviction } from "../../protocol/metadata-format.js";
 
 /**
  * - "voting": it responded to the last request, and votes.

@@ -1,7 +1,7 @@
 /** Reports when a backend is quarantined, when it votes again, and when another stamp stops the client. */
 import type { BackendError } from "../../errors/errors.js";
 import { LEAVE_CACHE } from "../../errors/remedies.js";
-import { isAfterEviction } from "../../protocol/metadata.js";
+import { isAfterEviction } from "../../protocol/metadata-format.js";
 import type { Quarantined } from "../../store/backend.js";
 import type { Endpoint, ServerReply } from "../endpoint/endpoint.js";
 import type { WithSystem, WithReporter } from "../parts.js";

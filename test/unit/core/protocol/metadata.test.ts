@@ -1,23 +1,25 @@
 import { fc } from "../../../tools/fast-check.js";
 import { describe, expect, test } from "vitest";
 import {
-  isIncarnationOf,
-  isRecordOf,
-  formatMetadata,
   metadataOf,
   metadataStamped,
   hasOtherStamp,
-  durabilityOf,
-  parseMetadata,
   quarantineLeftMs,
-  hasNewerFormat,
   intactForMs,
-  isAfterEviction,
   longestAttemptMs,
   mayRestoreLocks,
-  type Metadata,
   type MetadataExpectation,
 } from "../../../../src/core/protocol/metadata.js";
+import {
+  isIncarnationOf,
+  isRecordOf,
+  formatMetadata,
+  durabilityOf,
+  parseMetadata,
+  hasNewerFormat,
+  isAfterEviction,
+  type Metadata,
+} from "../../../../src/core/protocol/metadata-format.js";
 import { stampOf } from "../../../../src/core/protocol/stamp.js";
 
 const FIGURES = { maxValidityMs: 60_000 };

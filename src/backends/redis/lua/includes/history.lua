@@ -4,6 +4,8 @@
 -- uptime in seconds if it shows no sign of any other loss either. Each is false if the server won't tell.
 local function history(info)
   local function has(text, part) return string.find(text, part, 1, true) ~= nil end
+  -- Without a replication id, nothing shows that a server which has been up for long is a promoted replica.
+  if not has(info, '\nmaster_replid:') then return false, false end
   -- A server that counts commands has counted the INFO that we were given.
   local commands = redis.pcall('INFO', 'commandstats')
   if type(commands) ~= 'string' or not has(commands, 'cmdstat_info:') then return false, false end
