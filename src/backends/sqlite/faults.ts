@@ -1,4 +1,7 @@
 /** Converts SQLite's errors to `BackendError`s. */
+import { accessSync, constants, existsSync } from "node:fs";
+import { formatList } from "../../core/errors/format.js";
+import { fieldOf } from "../shared/field-of.js";
 import { BackendError, messageOf, type BackendErrorCode } from "../../core/errors/errors.js";
 
 type Meaning = readonly [code: BackendErrorCode, what: string, remedy?: string | undefined];
@@ -35,6 +38,10 @@ export function isBusy(error: unknown): boolean {
   return meaningOf(error)?.[0] === "BACKEND_BUSY";
 }
 
+export function isReadOnly(error: unknown): boolean {
+  return meaningOf(error)?.[0] === "BACKEND_READONLY";
+}
+
 /** The table was dropped, or the file was replaced. */
 export function isNoTable(error: unknown): boolean {
   return error instanceof Error && error.message.includes("no such table");
@@ -47,7 +54,38 @@ export function faultOf(
   if (error instanceof BackendError) return error;
   const message = messageOf(error);
   const [code, what, remedy] = meaningOf(error) ?? meaningOfText(message);
-  return new BackendError(code, { backend, detail: `${what} (${path}: ${message})`, remedy }, error);
+  const denial = remedy === GIVE_ACCESS ? logDenialFault({ backend, path }, error) : undefined;
+  return (
+    denial ?? new BackendError(code, { backend, detail: `${what} (${path}: ${message})`, remedy }, error)
+  );
+}
+
+/**
+ * Undefined unless the write-ahead log or its index is closed to this user, as after `sudo quorum-lock check`.
+ * SQLite's own errors only mention the database.
+ */
+export function logDenialFault(
+  { backend, path }: { readonly backend: string; readonly path: string },
+  cause?: unknown,
+): BackendError | undefined {
+  const denied = [`${path}-wal`, `${path}-shm`].filter(isDenied);
+  if (denied.length === 0) return undefined;
+
+  const files = formatList([...[path].filter(isDenied), ...denied]);
+  const detail = `this user lacks permission to write to ${files}`;
+  const remedy = "give this user write access, for example with chown, and don't delete the files";
+  return new BackendError("BACKEND_NO_PERMISSION", { backend, detail, remedy }, cause);
+}
+
+/** This doesn't open the file, which would drop SQLite's locks on it. */
+function isDenied(path: string): boolean {
+  try {
+    accessSync(path, constants.R_OK | constants.W_OK);
+    return false;
+  } catch (error) {
+    // In a directory that is closed to this user, even a missing file is denied.
+    return fieldOf(error, "code") === "EACCES" && existsSync(path);
+  }
 }
 
 /** The write is committed and visible, so this must not use a code that says that it had no effect. */
