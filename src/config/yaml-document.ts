@@ -3,6 +3,7 @@ import type * as yamlPackage from "yaml";
 import type { Document, LineCounter, Node, YAMLMap } from "yaml";
 import { InvalidConfigError, formatValue, type ConfigPlace } from "../core/errors/errors.js";
 import { oddSpaceIn } from "./entry.js";
+import { isKnownTag, mayShowTag } from "./yaml-tags.js";
 
 export type Yaml = Omit<typeof yamlPackage, "default">;
 export type YamlValue = Node | null | undefined;
@@ -13,6 +14,12 @@ export interface Pair {
   readonly path: string;
   readonly key: Node;
   readonly value: YamlValue;
+}
+
+interface Token {
+  readonly text: string;
+  readonly offset: number;
+  readonly isTag: boolean;
 }
 
 const MERGE_KEY = "<<";
@@ -35,6 +42,8 @@ export class YamlDocument {
     const document = yaml.parseDocument(text, {
       // This keeps every value a string, so a password such as 0123 or NO is not converted.
       schema: "failsafe",
+      // Otherwise tags such as !!binary and !!set would still convert their values.
+      resolveKnownTags: false,
       // The parser would compare each key with all others.
       uniqueKeys: false,
       lineCounter: this.#lines,
@@ -43,12 +52,14 @@ export class YamlDocument {
     });
     this.top = document.contents;
 
-    this.#rejectOddSpaces(text);
+    const tokens = tokensIn(text, yaml);
+    this.#rejectOddSpaces(tokens);
     const [problem] = document.errors;
     if (problem !== undefined) {
       // The parser's message is dropped, because it may quote a password.
       throw this.#invalidYaml(problem.pos[0], problem.code.toLowerCase().replaceAll("_", " "));
     }
+    this.#rejectUnknownTags(document, tokens);
     this.#findTargets(document);
   }
 
@@ -133,20 +144,37 @@ export class YamlDocument {
    * Text from a web page or a chat often has no-break spaces. YAML takes them for letters, so they would
    * cause a baffling error, or become part of a prefix.
    */
-  #rejectOddSpaces(text: string): void {
-    const { BOM, DOCUMENT, FLOW_END, SCALAR } = this.yaml.CST;
-    let offset = 0;
-    for (const token of new this.yaml.Lexer().lex(text)) {
-      // These tokens are only markers, and aren't part of the text.
-      if (token === DOCUMENT || token === FLOW_END || token === SCALAR) continue;
-
-      const odd = token === BOM || /^["'#]/.test(token) ? undefined : oddSpaceIn(token);
+  #rejectOddSpaces(tokens: readonly Token[]): void {
+    for (const { text, offset } of tokens) {
+      const odd = text === this.yaml.CST.BOM || /^["'#]/.test(text) ? undefined : oddSpaceIn(text);
       if (odd !== undefined) {
         const place = this.#placeAt(offset + odd.index, WHOLE_FILE);
         throw new InvalidConfigError(place, "written with ordinary spaces, except inside quotes", odd.name);
       }
-      offset += token.length;
     }
+  }
+
+  /**
+   * The parser skips a tag that it doesn't know. With `prefix: !env STAGE`, all stages would share the prefix
+   * "STAGE".
+   */
+  #rejectUnknownTags(document: Document, tokens: readonly Token[]): void {
+    // A node doesn't know where its tag is, but the nodes are visited in the order of their tags.
+    const tags = tokens.filter(({ isTag }) => isTag).values();
+    this.yaml.visit(document, {
+      Value: (_, node, ancestors) => {
+        if (node.tag === undefined) return;
+        const { text = node.tag, offset = 0 } = tags.next().value ?? {};
+        if (isKnownTag(node, this.yaml)) return;
+
+        const rule = "written without tags: use ${NAME} for a variable, and quote a value that starts with !";
+        const isShown = mayShowTag(node, ancestors.at(-1), this.yaml);
+        const found = isShown
+          ? `the tag ${formatValue(text)}`
+          : "a tag (not shown, since it may be a password)";
+        throw new InvalidConfigError(this.#placeAt(offset, WHOLE_FILE), rule, found);
+      },
+    });
   }
 
   #invalidYaml(offset: number, problem: string): InvalidConfigError {
@@ -158,4 +186,19 @@ export class YamlDocument {
     const { line, col } = this.#lines.linePos(offset);
     return { kind: "file", file: this.#file, line: Math.max(1, line), column: Math.max(1, col), key };
   }
+}
+
+function tokensIn(source: string, { CST, Lexer }: Yaml): readonly Token[] {
+  const tokens: Token[] = [];
+  let offset = 0;
+  let isScalar = false;
+  for (const text of new Lexer().lex(source)) {
+    // These tokens are only markers, and aren't part of the text.
+    if (text !== CST.DOCUMENT && text !== CST.FLOW_END && text !== CST.SCALAR) {
+      tokens.push({ text, offset, isTag: !isScalar && text.startsWith("!") });
+      offset += text.length;
+    }
+    isScalar = text === CST.SCALAR;
+  }
+  return tokens;
 }
