@@ -95,6 +95,19 @@ test("purges once in 500 writes, and ignores a purge that fails", async () => {
   expect(purge).toHaveBeenCalledTimes(2);
 });
 
+test("sessions that each write only once also purge once in 500 writes", async ({ onTestFinished }) => {
+  const purge = vi.fn(async () => undefined);
+  const random = vi.spyOn(Math, "random");
+  onTestFinished(() => random.mockRestore());
+
+  for (let i = 0; i < 500; i++) {
+    random.mockReturnValue((i + 0.5) / 500);
+    const { session } = await setUp({ fast: undefined, purge });
+    await session.acquire(LOCK);
+  }
+  expect(purge).toHaveBeenCalledTimes(1);
+});
+
 const decline = async (): Promise<undefined> => undefined;
 
 test.each([
