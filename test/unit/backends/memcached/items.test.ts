@@ -1,6 +1,6 @@
 /** The expiration and the keys of items, and the statistics that show their loss. */
 import { describe, expect, test } from "vitest";
-import { lossesIn } from "../../../../src/backends/memcached/health-check.js";
+import { lossesIn } from "../../../../src/backends/memcached/losses.js";
 import { expirationAt, type MemcachedRead } from "../../../../src/backends/memcached/items.js";
 import { expirationIn } from "../../../../src/backends/memcached/protocol.js";
 import { itemKeyOf } from "../../../../src/backends/memcached/store.js";

@@ -1,12 +1,8 @@
 import { expect, test } from "vitest";
+import { FIND_TABLE } from "../../../../src/backends/postgres/catalog.js";
+import { HEALTH_CHECK } from "../../../../src/backends/postgres/health-statements.js";
 import { lockTable } from "../../../../src/backends/postgres/places.js";
-import {
-  CLOCK,
-  createTable,
-  HEALTH_CHECK,
-  FIND_TABLE,
-  statementsOn,
-} from "../../../../src/backends/postgres/statements.js";
+import { CLOCK, createTable, statementsOn } from "../../../../src/backends/postgres/statements.js";
 
 // The statements are assembled from fragments. The snapshot lets you read each one whole, and shows a
 // reviewer what a change to a fragment does to the SQL. Update it with `vitest --update`.
