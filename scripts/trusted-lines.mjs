@@ -10,7 +10,8 @@ const GUARD_NAMES = ["postgres", "mysql", "mongodb", "redis", "http", "memory"];
 const ROUNDING = 100;
 
 const lists = fileURLToPath(new URL("../test/tools/trusted-files.ts", import.meta.url));
-const { CORE, FEATURES, FILES, GUARDS, listsOf, SRC, UNTRUSTED } = (await runnerImport(lists)).module;
+const { ADAPTERS, CORE, FEATURES, FILES, GUARDS, listsOf, SRC, UNTRUSTED } = (await runnerImport(lists))
+  .module;
 const read = (file) => readFileSync(new URL(file, SRC), "utf8");
 const coreFiles = CORE.flatMap(({ files }) => filesIn(files));
 
@@ -58,11 +59,15 @@ function filesIn(list) {
   return FILES.filter((file) => listsOf(file).includes(list));
 }
 
-/** With the Lua scripts instead of the module that is generated from them. */
+/**
+ * The trusted files that all of its users depend on, with the Lua scripts instead of the module that is
+ * generated from them.
+ */
 function filesOfAdapter(kind) {
   const modules = FILES.filter((file) => file.startsWith("backends/") && !file.endsWith("/lua.ts"));
   const scripts = modules.filter((file) => file.startsWith(`backends/${kind}/`) && file.endsWith(".lua"));
-  return [...withImports(`backends/${kind}.ts`, modules), ...scripts];
+  const files = [...withImports(`backends/${kind}.ts`, modules), ...scripts];
+  return files.filter((file) => listsOf(file).includes(ADAPTERS));
 }
 
 /** Follows imports, as long as they lead to one of the candidates. */

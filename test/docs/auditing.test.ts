@@ -1,6 +1,7 @@
 /** Keeps the lists of trusted files true to the source. */
 import { join } from "node:path/posix";
 import { expect, test } from "vitest";
+import { CONDITION_BUGS } from "../planted/condition-bugs.js";
 import { ALL_BUGS } from "../planted/stale-bugs.js";
 import FINDINGS from "../planted/mutant-findings.json" with { type: "json" };
 import { FILES, isTrusted, LISTS, listsOf } from "../tools/trusted-files.js";
@@ -14,7 +15,7 @@ test("every source file is either trusted, or has a reason not to be", () => {
 
 test("every listed file exists", () => {
   const listed = LISTS.flatMap((files) => Object.entries(files)).flatMap(([folder, names]) =>
-    names.split(" ").map((name) => (name === "*" ? `${folder}/` : join(folder, `${name}.ts`))),
+    names.split(" ").map((name) => (name === "*" ? `${folder}/` : join(folder, `${name}.`))),
   );
   expect(listed.filter((path) => !FILES.some((file) => file.startsWith(path)))).toEqual([]);
 });
@@ -27,4 +28,11 @@ test("every planted bug that violates a safety guarantee edits a trusted file", 
   );
   expect(outside.map(({ name }) => name)).toEqual([]);
   expect(unsafe.length).toBeGreaterThan(30);
+});
+
+test("no planted bug in a store's conditions edits an untrusted file", () => {
+  const edited = Object.values(CONDITION_BUGS).map(({ file }) => file.replace(/^src\//, ""));
+  const files = FILES.filter((file) => edited.includes(file) || edited.includes(file.replace(/\.ts$/, "")));
+  expect(files.filter((file) => !isTrusted(file))).toEqual([]);
+  expect(files.length).toBeGreaterThan(10);
 });

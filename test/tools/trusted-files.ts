@@ -75,6 +75,16 @@ export const CORE: readonly { readonly files: Files; readonly duty: string }[] =
   },
 ];
 
+/**
+ * A file in backends/ is trusted unless it is listed below. These only look as if they could be left out:
+ *
+ * - Each `faults`, since an error's code says whether the request may have had an effect.
+ * - `link`, `kept-connection`, `pool`, `sockets` and `with-timeout`, which never send a request twice, and
+ *   never let a late reply count.
+ * - `sweeper`, which must not purge the rows of a newer format.
+ * - etcd's `wait-queue`, which adds deletions to the transaction that grants a lock.
+ * - PostgreSQL's `cancel`, since a cancelled commit reports success without its standby.
+ */
 export const ADAPTERS: Files = { backends: "*" };
 
 export const GUARDS: Files = {
@@ -88,6 +98,16 @@ export const FEATURES: readonly { readonly name: string; readonly files: Files; 
     name: "`openLocker` and configuration",
     files: { config: "*", "operator/cli": "common-options open-locker" },
     duty: "Pass on the settings that you wrote, and never fall back to a local store.",
+  },
+  {
+    name: "Redis Sentinel",
+    files: { "backends/redis": "sentinels sentinel-majority confirmed-primary" },
+    duty: "Count a primary's replies only while a Sentinel that reaches a majority of its group confirms it.",
+  },
+  {
+    name: "node-redis",
+    files: { "backends/redis": "node-redis" },
+    duty: "Connect to the server and database of your client, and never send a command late or twice.",
   },
   {
     name: "other kinds of lock",
@@ -107,6 +127,7 @@ export const FEATURES: readonly { readonly name: string; readonly files: Files; 
       "core/protocol": "list-change stored-voters key-status",
       "core/locker/query": "holders read-queue read-keys",
       "operator/cli/commands": "change-servers",
+      "backends/redis": "snapshot",
     },
     duty: "Leave the old list no quorum, outlast its leases, and find every long lock that the change could free.",
   },
@@ -156,6 +177,21 @@ export const UNTRUSTED: readonly { readonly name: string; readonly files: Files;
         "Delay or drop requests. That only matters for a wrong list, or a data loss that no quarantine follows.",
     },
     {
+      name: "when an adapter connects, and how long it waits",
+      files: { "backends/connection": "race latency clock", "backends/shared": "pending-purge" },
+      worst:
+        "Open or give up a connection at the wrong time. Trusted code ignores the replies on an abandoned one.",
+    },
+    {
+      name: "the adapters' wake-ups",
+      files: {
+        "backends/redis": "inbox",
+        "backends/postgres": "inbox tickets",
+        "backends/etcd": "watches ticket-lease",
+      },
+      worst: "Wake a waiter at the wrong time, or lose its place in the queue. It still needs a quorum.",
+    },
+    {
       name: "retries and exits",
       files: {
         "core/locker/endpoint": "retry-queue",
@@ -182,12 +218,31 @@ export const UNTRUSTED: readonly { readonly name: string; readonly files: Files;
       worst: "Report something wrong. No lock depends on a report.",
     },
     {
+      name: "the adapters' health checks",
+      files: {
+        "backends/shared": "findings",
+        "backends/redis": "health-check",
+        "backends/redis/lua": "health-check",
+        "backends/postgres": "health-check health-statements side-effects standby-finding",
+        "backends/mysql": "health-check",
+        "backends/sqlite": "health-check",
+        "backends/etcd": "health-check quota",
+        "backends/memcached": "health-check",
+        "backends/consul": "health-check",
+        "backends/zookeeper": "health-check",
+        "backends/mongodb": "health-check",
+      },
+      worst:
+        "Fail to warn you of an unsafe server setting, or warn of a safe one. No vote depends on a finding.",
+    },
+    {
       name: "the rest of the API, the CLI and the dashboard",
       files: {
         "core/api": "*",
         "core/admin": "admin inspect-lock",
         "core/options": "calls call-kinds checks",
         "core/locker": "internals",
+        "backends/shared": "wrong-client-error",
         "operator/cli": "*",
         "operator/dashboard": "*",
       },

@@ -1,4 +1,4 @@
-/** The statements of the health check. They only read settings and the catalog, and no lock depends on them. */
+/** The statements of the health check. They only read, and no lock depends on them. */
 import { HIDES_ROWS, TABLE_IN_CATALOG } from "./catalog.js";
 import type { Statement } from "./connection.js";
 import { statement } from "./statements.js";

@@ -61,8 +61,8 @@ export function faultOf(
 }
 
 /**
- * Undefined unless the write-ahead log or its index is closed to this user, as after `sudo quorum-lock check`.
- * SQLite's own errors only mention the database.
+ * Undefined unless the write-ahead log or its index is closed to this user, as after
+ * `sudo quorum-lock check`. SQLite's own errors only mention the database.
  */
 export function logDenialFault(
   { backend, path }: { readonly backend: string; readonly path: string },
