@@ -115,6 +115,8 @@ const FOREIGN_MESSAGES: readonly (readonly [words: RegExp, remedy: string])[] = 
   ],
   [/EAI_AGAIN/, CHECK_DNS],
   [/altnames/i, "if this is the right server, set tls.servername to the name in its certificate"],
+  // gRPC passes its host as the TLS server name, and can't leave it out. Node 25 refuses an address.
+  [/ServerName to an IP address/, "set tls.servername to a host name in the server's certificate"],
   [/certificate has expired/i, "renew the server's certificate"],
   [
     /does not support (ssl|secure) connection|wrong version number|packet length too long|record overflow/i,

@@ -1,5 +1,4 @@
 // Certificates for locks.internal. They are valid for a hundred years, and their authority's key was deleted.
-// by-address.pem is for 127.0.0.1. It has the key server.key, and is its own authority.
 import { once } from "node:events";
 import { chmodSync, chownSync, cpSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -18,9 +17,8 @@ export function certificate(name: string): string {
  */
 export async function startTlsProxy(
   targetPort: number,
-  serverCertificate = "server.pem",
 ): Promise<{ readonly port: number; stop(): Promise<unknown> }> {
-  const [ca, cert, key] = ["ca.pem", serverCertificate, "server.key"].map((name) =>
+  const [ca, cert, key] = ["ca.pem", "server.pem", "server.key"].map((name) =>
     readFileSync(certificate(name), "utf8"),
   );
   const thread = new Worker(new URL("tls-proxy.mjs", import.meta.url), {
