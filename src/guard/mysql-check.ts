@@ -54,7 +54,8 @@ export async function checkMarks(marks: Marks): Promise<void> {
   if (after.statements - before.statements > ownStatements) {
     const what =
       "a transaction that ran another statement during the check, which may have undone it. " +
-      "Roll back, and await one check for all keys before you send anything else";
+      "Roll back, and await one check for all keys before you send anything else. If your query function " +
+      "sends statements of its own, as Sequelize does with showWarnings, turn that off";
     throw new NoTransactionError(CALL, what);
   }
   // A wrapper may have swallowed the error of the statement that advances the marks.

@@ -154,7 +154,7 @@ function refuseStale({ leases, settings }: Marks, stored: Rows): void {
 /** @internal */
 export function oldSnapshotError({ leases }: Marks, cause?: unknown): Error {
   const why = "its transaction took a snapshot before the last guarded commit, and would read old data";
-  const todo = "Roll back, and repeat the transaction with the check as its first statement";
+  const todo = "Roll back, and repeat the transaction. Make the check its first statement, if it isn't yet";
   return new OldSnapshotError(leases[0].key, { what: "was refused", why, todo }, cause);
 }
 
