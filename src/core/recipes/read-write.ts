@@ -188,9 +188,11 @@ async function read<T>(
   callback: ReadCallback<T>,
 ): Promise<T> {
   const { engine, name } = slots;
-  const scope = new Scope(engine, "read");
   const call = engine.begin(name, options);
+  let scope = new Scope(engine, "read");
   const lease = await engine.run(call, async () => {
+    // A reader that joins a slot has no wait that its signal could end.
+    call.throwIfInterrupted();
     const deadlock = readerDeadlock(slots);
     if (deadlock !== undefined) throw deadlock;
     // A nested read shares the outer read's slot. If it queued behind a writer that is waiting for the outer
@@ -201,6 +203,7 @@ async function read<T>(
       await readers.enter(call, scope).catch((error: unknown) => {
         // A reader may be aborted in the very moment in which another one lets it in.
         if (scope.leases.size > 0) void scope.leave();
+        scope = new Scope(engine, "read");
         slots.restate(call, error);
       });
     return scope.leaseOf(name);

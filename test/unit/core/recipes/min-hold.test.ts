@@ -223,6 +223,21 @@ test.for([2_000, 600_000])(
   },
 );
 
+test("close waits for a release that is behind an extension", async () => {
+  const { stage } = await setUp();
+  for (const backend of stage.memoryBackends) refuseOnceClosed(backend);
+  const { locker, links } = await startedClient(stage, DEFAULTS);
+  const lease = await stage.wait(locker.acquire("k"));
+  links[1]?.setDelay({ toMs: [50, 50], backMs: [50, 50] });
+  links[2]?.kill();
+
+  lease.extend().catch(noWork);
+  await stage.time.advance(10);
+  void lease.release();
+  await stage.wait(locker.close());
+  expect((await stage.owners("k")).slice(0, 2)).toEqual([undefined, undefined]);
+});
+
 test("close gives the hold back in whichever microtask before the callback it is called", async () => {
   for (let hops = 0; hops < 40; hops++) {
     const { stage, locker, isHeldAt } = await setUp();

@@ -1,8 +1,8 @@
 /** A writer also holds the plain lock of its name. */
 import { describe, expect, test } from "vitest";
-import type { Locker } from "../../../../src/index.js";
+import type { Locker, ReadWriteLock } from "../../../../src/index.js";
 import { SLOTS } from "../../../../src/core/recipes/read-write.js";
-import { startedClient, startedStage } from "../locker/stage.js";
+import { createStage, startedClient, startedStage } from "../locker/stage.js";
 
 const DAY_MICROS = 86_400_000_000;
 const REENTRANT = { reentrant: true };
@@ -182,4 +182,43 @@ test.each(["k", `k#slot-${SLOTS}`])("tokens increase across both kinds if %s is 
   for (const call of [write, PLAIN["withLock"], write, write] as Call[])
     await stage.wait(call(locker, ({ token }) => tokens.push(token)));
   expect(tokens).toEqual([...new Set(tokens)].sort((a, b) => a - b));
+});
+
+test("writers don't starve each other beside reads that outlast their patience", async () => {
+  const stage = createStage();
+  const untilMs = stage.time.trueMs() + 45_000;
+  const repeat = async (call: (lock: ReadWriteLock) => Promise<unknown>): Promise<void> => {
+    const lock = stage.client({ ttlMs: 30_000, waitMs: 10_000 }).locker.readWriteLock("k");
+    while (stage.time.trueMs() < untilMs) await call(lock).then(() => stage.time.sleep(20));
+  };
+  await startedClient(stage);
+
+  let writes = 0;
+  const readers = [1, 2, 3].map(() =>
+    repeat((lock) => lock.withRead({ waitMs: 60_000 }, () => stage.time.sleep(3_000))),
+  );
+  const writers = [1, 2, 3, 4].map(() =>
+    repeat((lock) => lock.withWrite(() => stage.time.sleep(50).then(() => writes++))),
+  );
+  await stage.wait(Promise.all([...readers, ...writers]));
+  expect(writes).toBeGreaterThan(30);
+});
+
+test.each<[string, (locker: Locker, signal: AbortSignal, job: () => void) => Promise<unknown>]>([
+  [
+    "a nested read",
+    (locker, signal, job) => {
+      const lock = locker.readWriteLock("k");
+      return lock.withRead(() => lock.withRead({ signal }, job));
+    },
+  ],
+  [
+    "a reentrant call",
+    (locker, signal, job) =>
+      locker.withLock("k", REENTRANT, () => locker.withLock("k", { ...REENTRANT, signal }, job)),
+  ],
+])("%s that shares a lease doesn't start if its signal has aborted", async (_, call) => {
+  const { stage, locker } = await startedStage();
+  const running = call(locker, AbortSignal.abort(), () => expect.fail("it ran"));
+  expect((await stage.error(running)).code).toBe("ABORTED");
 });
