@@ -1,6 +1,6 @@
 /** What the stamp rules promise, as questions about one state. */
 import { expect, test } from "vitest";
-import { changeVerdict } from "../../src/core/protocol/list-change.js";
+import { changeVerdict, resolveChange } from "../../src/core/protocol/list-change.js";
 import {
   changedServers,
   listOf,
@@ -36,10 +36,46 @@ function cannotRepeatChange(world: World, bounds: Bounds): boolean {
   return kind !== "ready" && kind !== "unchanged";
 }
 
+/** The verdict on a change back to the first list that reaches only these servers. */
+function mayMoveBack(world: World, bounds: Bounds, reached: readonly string[], isRenaming: boolean): boolean {
+  const found = reached.map((address) => ({
+    address,
+    isRemoved: !bounds.list.includes(address),
+    hasReplied: true,
+    stamp: world.servers[address]?.stamp,
+    hasSameDurability: true,
+  }));
+  const first = listOf(bounds.list, bounds);
+  const { kind } = changeVerdict(resolveChange(found, first, { isRenaming }), first, {
+    othersAreStopped: false,
+  });
+  return kind === "ready" || kind === "unchanged";
+}
+
+/** An operator moves back, and forgets `--remove`. It takes a loss to hide the new list from that command. */
+function leavesNewListRunning(world: World, bounds: Bounds): boolean {
+  const { list, changeTo, isRenaming = false } = bounds;
+  if (changeTo === undefined || isRenaming || world.losses > 0) return false;
+  const next = listOf(changeTo, bounds);
+  const unreached = votersOf(world, next).filter((name) => !list.includes(name));
+  if (!world.running.includes(changeTo) || unreached.length < next.quorum) return false;
+  return [false, true].some((renames) => mayMoveBack(world, bounds, list.split(""), renames));
+}
+
+/** With every server named, a move back needs no confirmation, however far the change has got. */
+function cannotMoveBack(world: World, bounds: Bounds): boolean {
+  const names = Object.keys(world.servers);
+  const hasBlank = Object.values(world.servers).some(({ stamp }) => stamp === undefined);
+  if (!world.hasChangeBegun || hasBlank || bounds.isRenaming === true) return false;
+  return !mayMoveBack(world, bounds, names, false);
+}
+
 const PROMISES = {
   "two holders": hasTwoHolders,
   "a restart needs an operator": needsOperator,
   "a change can't be repeated": cannotRepeatChange,
+  "a move back leaves the new list running": leavesNewListRunning,
+  "a change can't be undone": cannotMoveBack,
 };
 
 /** Registers one test for each of the bounds. A failure shows a shortest history that breaks a promise. */

@@ -7,6 +7,7 @@
  */
 import {
   changeVerdict,
+  forwarding,
   resolveChange,
   retired,
   type ChangedServer,
@@ -77,10 +78,13 @@ export interface World {
   /** The slow client's writes. Each is dropped when its server gets a new incarnation. */
   readonly delayed: readonly Write[];
   /** The writes that a command has yet to make. It fails if one of their servers gets a new incarnation. */
-  readonly command?: { readonly retiring: readonly Write[]; readonly stamping: readonly Write[] } | undefined;
+  readonly command?: Readonly<Record<(typeof PHASES)[number], readonly Write[]>> | undefined;
   readonly hasChangeBegun: boolean;
   readonly losses: number;
 }
+
+/** A command finishes each of these before it begins the next. */
+const PHASES = ["retires", "forwards", "stamps"] as const;
 
 type Step = readonly [description: string, next: World];
 
@@ -131,8 +135,7 @@ function keyOf({ servers, remembered, slow, delayed, command, ...rest }: World):
     Object.values(remembered).map(stamp).sort(),
     JSON.stringify(slow),
     writes(delayed),
-    writes(command?.retiring),
-    writes(command?.stamping),
+    ...PHASES.map((phase) => writes(command?.[phase])),
     Object.values(rest),
   ].join("|");
 }
@@ -297,21 +300,25 @@ function* secondListSteps(world: World, bounds: Bounds): Generator<Step> {
     });
     const reached = servers.filter(({ hasReplied }) => hasReplied);
     const command = {
-      retiring: reached.map((each) => writeTo(each, retired(each, servers, next))),
-      stamping: reached.filter(({ isRemoved }) => !isRemoved).map((each) => writeTo(each, stampOf(next))),
+      retires: reached.map((each) => writeTo(each, retired(each, servers, next))),
+      forwards: reached
+        .filter(({ isRemoved }) => isRemoved)
+        .map((each) => writeTo(each, forwarding(each, servers, next))),
+      stamps: reached.filter(({ isRemoved }) => !isRemoved).map((each) => writeTo(each, stampOf(next))),
     };
     yield [`change-servers starts without [${silent.join("")}]`, { ...world, command, hasChangeBegun: true }];
   }
 
-  const { retiring = [], stamping = [] } = world.command ?? {};
-  for (const write of retiring) {
-    const command = { retiring: retiring.filter((each) => each !== write), stamping };
-    yield [`change-servers retires ${write.server}`, { ...written(world, write), command }];
-  }
-  for (const write of retiring.length === 0 ? stamping : []) {
-    const command = { retiring, stamping: stamping.filter((each) => each !== write) };
-    const running = [list, changeTo];
-    yield [`change-servers stamps ${write.server}`, { ...written(world, write, changeTo), command, running }];
+  const { command: unfinished } = world;
+  const phase = PHASES.find((each) => unfinished?.[each].length !== 0);
+  if (unfinished === undefined || phase === undefined) return;
+  for (const write of unfinished[phase]) {
+    const command = { ...unfinished, [phase]: unfinished[phase].filter((each) => each !== write) };
+    const after =
+      phase === "stamps"
+        ? { ...written(world, write, changeTo), running: [list, changeTo] }
+        : written(world, write);
+    yield [`change-servers ${phase} ${write.server}`, { ...after, command }];
   }
 }
 
@@ -379,9 +386,9 @@ function reborn(world: World, name: string, server: Server): World {
   const isInBoth = [slow?.previous[index] ?? null, slow?.seen[index] ?? null].every(isCurrent);
   const renamed = <T extends Sighting | null>(each: T, read: string): T =>
     isCurrent(each) ? { ...each, incarnation: `${name} in ${isInBoth ? "both reads" : read}` } : each;
-  const isFailed = [...(command?.retiring ?? []), ...(command?.stamping ?? [])].some(
-    (each) => each.server === name,
-  );
+  const isFailed = Object.values(command ?? {})
+    .flat()
+    .some((each) => each.server === name);
 
   return {
     ...world,

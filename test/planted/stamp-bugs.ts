@@ -187,8 +187,20 @@ export const STAMP_BUGS: readonly StampBug[] = [
   },
   {
     without: "a refused change leaves a copy recognizable",
-    edits: [edit(CHANGE_PLAN, "checkVerdict(changeOf(found), options);", "")],
-    incident: "a change renames servers that were loaded from backups of the old ones",
+    edits: [edit(CHANGE_PLAN, "&& each.mayBeCopy !== true", "")],
+    incident: "a change to copies is refused for a reason, and then tried as a rename",
+    harm: TWO_HOLDERS,
+  },
+  {
+    without: "a removed server names the list that has replaced it",
+    edits: [edit(LIST_CHANGE, "return { ...next, id,", "return { ...(server.stamp ?? next),")],
+    incident: "a change moves back to the removed servers, and forgets those that replaced them",
+    harm: TWO_HOLDERS,
+  },
+  {
+    without: "a removed server doesn't count for the list that has replaced it",
+    edits: [edit(LIST_CHANGE, "|| isForwarding(stamp) ||", "||")],
+    incident: "a change moves back to the removed servers, and forgets those that replaced them",
     harm: TWO_HOLDERS,
   },
   {
@@ -200,7 +212,7 @@ export const STAMP_BUGS: readonly StampBug[] = [
   {
     without: "one lone server doesn't count for another",
     edits: [edit(LIST_CHANGE, "old.servers.length > 1 || hasSameServers(stamp, old)", "true")],
-    incident: "a move to a copy of the only server removes that server's predecessor instead",
+    incident: "a move to a copy of the only server removes another lone server instead",
     harm: TWO_HOLDERS,
   },
   {

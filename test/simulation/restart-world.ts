@@ -568,15 +568,42 @@ export const INCIDENTS = {
     await world.contend(copies, RECOVERY_MS);
   },
 
-  async "a move to a copy of the only server removes that server's predecessor instead"(world) {
+  async "a move to a copy of the only server removes another lone server instead"(world) {
     const first = await world.deploy("D");
-    const second = world.newServers("D");
-    await world.change(second, { remove: first });
+    const second = await world.deploy("D");
     const copies = await world.copy(second, { isDetectable: false });
 
     if (await world.succeeds(world.change(copies, { remove: first })))
       await competeApart(world, world.newHost(second), world.newHost(copies));
     else await world.contend(second, RECOVERY_MS);
+  },
+
+  async "a change moves back to the removed servers, and forgets those that replaced them"(world) {
+    const kinds = world.pick(["V", "D", "VVV"]);
+    const first = await world.deploy(kinds);
+    const second = world.newServers(kinds);
+    await world.change(second, { remove: first });
+
+    for (const rename of [false, true]) {
+      if (await world.succeeds(world.change(first, { rename })))
+        return competeApart(world, world.newHost(second), world.newHost(first));
+    }
+    await world.change(first, { remove: second });
+    await world.refuse(world.newHost(second));
+    await world.contend(first, RECOVERY_MS);
+  },
+
+  async "a change to copies is refused for a reason, and then tried as a rename"(world) {
+    const old = await world.deploy(world.pick(["V", "VVV"]));
+    const copies = await world.copy(old, { isDetectable: true });
+    const [blank] = world.newServers("V") as Three;
+
+    // The first may free long locks. The second lists a blank server twice.
+    await world.succeeds(world.change(copies, { othersAreStopped: true, force: false }));
+    await world.succeeds(world.change([...copies, blank], { othersAreStopped: true, remove: [blank] }));
+    if (await world.succeeds(world.change(copies, { rename: true })))
+      await competeApart(world, world.newHost(old), world.newHost(copies));
+    else await world.contend(old, RECOVERY_MS);
   },
 
   async "a change reaches none of the old servers"(world) {
@@ -681,6 +708,9 @@ interface HostOptions extends Pick<LockerOptions, "listId" | "maxValidityMs"> {
 interface ChangeOptions extends HostOptions {
   readonly remove?: readonly Server[];
   readonly rename?: boolean;
+  readonly othersAreStopped?: boolean;
+  /** Default true. */
+  readonly force?: boolean;
 }
 
 class World {
@@ -821,10 +851,11 @@ class World {
     for (const server of servers) server.onStamp = () => undefined;
   }
 
-  #startChange(next: readonly Server[], { remove = [], rename, ...options }: ChangeOptions) {
+  #startChange(next: readonly Server[], change: ChangeOptions) {
+    const { remove = [], rename, othersAreStopped, force = true, ...options } = change;
     const host = this.newHost(next, options);
     const links = remove.map((server) => this.#link(server, host.system, options));
-    const done = host.locker.admin.changeServers({ remove: links, rename, force: true });
+    const done = host.locker.admin.changeServers({ remove: links, rename, othersAreStopped, force });
     return { operator: { ...host, links: [...host.links, ...links] }, done };
   }
 

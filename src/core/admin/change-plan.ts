@@ -14,6 +14,7 @@ import { unreachable } from "../protocol/assert.js";
 import {
   changeVerdict,
   hasStampOf,
+  isForwarding,
   keepsLongLocks,
   listsOn,
   longestValidityMs,
@@ -125,14 +126,13 @@ const OPTIONS = optionNames<ChangeServersOptions>({
 
 /** See `Admin.planServerChange`. @internal */
 export function planServerChange(core: Parts, options: ChangeServersOptions): Promise<ServerChange> {
-  return withServers(core, options, READ_ONLY, (change) => planOf(core, change, options));
+  return withServers(core, options, (change) => planOf(core, change, options));
 }
 
-/** Reads all servers, and keeps the removed ones open for as long as `use` takes. @internal */
+/** Reads all servers without writing, and keeps the removed ones open for as long as `use` takes. @internal */
 export async function withServers<T>(
   core: Parts,
   options: ChangeServersOptions,
-  how: { readonly readOnly: boolean },
   use: (change: Change) => Promise<T>,
 ): Promise<T> {
   const backends = checkedOptions(options);
@@ -141,25 +141,42 @@ export async function withServers<T>(
   try {
     await Promise.all([core, removed].map((each) => awaitConnections(each, "all", options.signal)));
     const next = stampOf(listOf(core.resolved.deployment));
-    const changeOf = (found: readonly (FoundServer & Connection)[]): Change => ({
-      servers: resolveChange(found, next, { isRenaming: options.rename === true }),
-      next,
-    });
-
     const found = await Promise.all([
       ...core.endpoints.map((endpoint) => readServer(core, { endpoint, isRemoved: false }, READ_ONLY)),
       ...removed.endpoints.map((endpoint) => readServer(core, { endpoint, isRemoved: true }, READ_ONLY)),
     ]);
-    if (how.readOnly) return await use(changeOf(found));
-
-    // The next read may renew the record of a restored server. If we only refused after that, nothing would
-    // show the next command that the server may be a copy.
-    checkVerdict(changeOf(found), options);
-    const current = found.map(async (each) => (each.hasReplied ? readServer(core, each, how) : each));
-    return await use(changeOf(await Promise.all(current)));
+    return await use(changeOf(found, next, options));
   } finally {
     await Promise.all(removed.endpoints.map((endpoint) => endpoint.close()));
   }
+}
+
+/**
+ * Reads the servers again, which gives each blank one a record. Only that shows if one of them is listed
+ * twice, so this may still refuse the change. It therefore leaves out a server that may be a copy: the read
+ * would renew its record, and nothing would warn the next command.
+ *
+ * @internal
+ */
+export async function preparedForWrites(
+  core: Parts,
+  { servers, next }: Change,
+  options: ChangeServersOptions,
+): Promise<Change> {
+  const current = servers.map(async (each) =>
+    each.hasReplied && each.mayBeCopy !== true ? readServer(core, each, { readOnly: false }) : each,
+  );
+  const change = changeOf(await Promise.all(current), next, options);
+  checkVerdict(change, options);
+  return change;
+}
+
+function changeOf(
+  found: readonly (FoundServer & Connection)[],
+  next: Stamp,
+  { rename = false }: ChangeServersOptions,
+): Change {
+  return { servers: resolveChange(found, next, { isRenaming: rename }), next };
 }
 
 async function readServer(
@@ -217,7 +234,8 @@ export async function planOf(
   const mayFreeLocks = isNeeded && !keepsLongLocks(servers, next);
   const { locks, listed } = await findLongLocks(core, mayFreeLocks ? changed : [], pauseMs);
   const complete = servers.filter(({ endpoint }) => listed.includes(endpoint));
-  const distinct = new Map(lists.map(serverListOf).map((list) => [JSON.stringify(list), list]));
+  const stampedFor = lists.filter((list) => !isForwarding(list));
+  const distinct = new Map(stampedFor.map(serverListOf).map((list) => [JSON.stringify(list), list]));
   return {
     from: [...distinct.values()],
     to: serverListOf(next),
@@ -302,7 +320,8 @@ function checkVerdict(
       const stamped = servers
         .filter(({ stamp }) => stamp?.id === old.id)
         .map(({ endpoint }) => endpoint.backend.name);
-      const why = `the list on ${formatList(stamped)} (${old.servers.join(", ")}) would keep a quorum of servers that weren't reached`;
+      const which = isForwarding(old) ? "that has replaced" : "on";
+      const why = `the list ${which} ${formatList(stamped)} (${old.servers.join(", ")}) would keep a quorum of servers that weren't reached`;
       throw tooFewRemoved(why, IF_YOURS, ...adviceOnCopies(old, servers), IF_STOPPED, IF_FOREIGN);
     }
     default:
@@ -329,6 +348,9 @@ function adviceOnCopies(old: List, servers: readonly Server[]): readonly string[
   ];
 }
 
+const IF_SAME_SERVER =
+  "If it is the very same server, under an address that your application will use, drop remove (--remove) and " +
+  "pass rename (--rename)";
 /** Some stores, such as SQLite, keep their identity in their data, so a copy looks like the same server. */
 const IF_EXACT_COPY =
   "If one is a copy of the other, don't use rename (--rename). Move to an empty server, or stop all clients " +
@@ -347,7 +369,11 @@ function rejectDuplicates(servers: readonly Server[]): void {
 
     const names = [same.endpoint.backend.name, endpoint.backend.name] as const;
     if (!isRemoved || same.isRemoved || same.address === address) throw new SameBackendError(names);
-    throw new SameBackendError(names, "the same server, or have the same data", IF_EXACT_COPY);
+    throw new SameBackendError(
+      names,
+      "the same server, or have the same data",
+      `${IF_SAME_SERVER}. ${IF_EXACT_COPY}`,
+    );
   }
 }
 

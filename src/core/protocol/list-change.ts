@@ -3,7 +3,8 @@
  *
  * It first retires every server that it reaches, and only then stamps the new ones. If it stamped them at
  * once, a change from ABC to ABD that is interrupted after A would leave B and C to the old list, and let the
- * new list add D to A.
+ * new list add D to A. In between, it leaves the new list's addresses on the removed servers
+ * ({@link forwarding}).
  */
 import { isSameList, NO_LIST, type List, type Stamp } from "./stamp.js";
 import { isStoredVoters } from "./stored-voters.js";
@@ -30,6 +31,8 @@ export interface ChangedServer extends FoundServer {
   readonly isRenamed: boolean;
   /** Its stamp names the new list, with the new addresses. It may have been retired since. */
   readonly hasNewList: boolean;
+  /** An earlier command has removed it in favour of the new list's addresses. */
+  readonly isForwarded: boolean;
   /** It votes for the new list already, and its stamp has the new addresses. */
   readonly isOwn: boolean;
 }
@@ -54,6 +57,7 @@ export function resolveChange<Found extends FoundServer>(
       stamp: stamp && withVotersNamed(stamp, found),
       isRenamed: isRenaming && !isRemoved,
       hasNewList,
+      isForwarded: stamp !== undefined && isForwarding(stamp) && hasSameServers(stamp, next),
       isOwn: hasNewList && votesFor(next, each),
     };
   });
@@ -73,7 +77,7 @@ function hasSameServers(a: List, b: List): boolean {
 /** Replaces the id of each stored voter that has replied with its address. Other stamps have no such ids. */
 function withVotersNamed(stamp: Stamp, found: readonly FoundServer[]): Stamp {
   if (!isStoredVoters(stamp)) return stamp;
-  const addressOf = (id: string): string => found.find((each) => each.stamp?.id === id)?.address ?? id;
+  const addressOf = (id: string): string => found.find((each) => formerIdOf(each) === id)?.address ?? id;
   return { ...stamp, servers: stamp.servers.map(addressOf).sort() };
 }
 
@@ -159,20 +163,22 @@ export function meetsEveryQuorum(old: Stamp, servers: readonly ChangedServer[]):
  * shows that it may be a copy.
  */
 function isServerOf(old: Stamp, server: ChangedServer): boolean {
-  const { address, isRemoved, isRenamed, hasNewList, mayBeCopy = false } = server;
+  const { address, isRemoved, isRenamed, hasNewList, isForwarded, mayBeCopy = false } = server;
   if (old.servers.includes(address)) return true;
 
-  // An interrupted rename has replaced this server's old stamp, which it only did after retiring enough.
+  // An interrupted change has replaced this server's old stamp, which it only did after retiring enough.
   if (isRenamed && hasNewList && old.isRetired) return true;
+  if (isForwarded && formerIdOf(server) === old.id && old.isRetired) return true;
   return (isRemoved || isRenamed) && hasStampOf(old, server) && !mayBeCopy;
 }
 
 /**
  * True if the server is one of `old`, or a copy of one. Lists of one server only differ in their address. A
  * stored voter's record shows nothing, because a server that was removed from the voters has the same one.
+ * A forwarding stamp names a list that its server was never part of.
  */
 export function hasStampOf(old: List, { stamp }: ChangedServer): boolean {
-  if (stamp === undefined || !isSameList(stamp, old)) return false;
+  if (stamp === undefined || isForwarding(stamp) || !isSameList(stamp, old)) return false;
   return (old.servers.length > 1 || hasSameServers(stamp, old)) && !isStoredVoters(old);
 }
 
@@ -203,6 +209,9 @@ export function longestValidityMs(servers: readonly ChangedServer[], next: List)
   return Math.max(next.maxValidityMs, ...servers.map(({ stamp }) => stamp?.maxValidityMs ?? 0));
 }
 
+/** Stands for the list's id on a server that was blank when it was retired. */
+const NO_ID = "none";
+
 /**
  * The stamp that retires a server. It keeps what a repeated command needs to know: the server's old list. A
  * blank server may be the last one to get the new stamp, so it keeps how long the old leases may last, and
@@ -210,11 +219,36 @@ export function longestValidityMs(servers: readonly ChangedServer[], next: List)
  */
 export function retired({ stamp }: ChangedServer, servers: readonly ChangedServer[], next: List): Stamp {
   const list = stamp ?? {
-    id: "none",
+    id: NO_ID,
     servers: servers.filter(({ isRemoved }) => isRemoved).map(({ address }) => address),
     durable: 0,
     quorum: NO_LIST,
     maxValidityMs: longestValidityMs(servers, next),
   };
   return { ...list, founders: [], isRetired: true };
+}
+
+/** Begins the id of a forwarding stamp, and is followed by the former id. A `listId` can't contain a colon. */
+const FORWARDING = "moved:";
+
+/**
+ * The last stamp of a removed server. It is retired too, but names the new list, so that a change which
+ * brings the server back must end that list's quorum. Suppose A is replaced by B, and goes on naming its own
+ * list. A move back to A would look like an interrupted change of settings, and leave B granting locks.
+ *
+ * It may only be written once the old lists have lost their quorum for good, since it no longer names them.
+ */
+export function forwarding(server: ChangedServer, servers: readonly ChangedServer[], next: List): Stamp {
+  const id = FORWARDING + formerIdOf(server);
+  return { ...next, id, maxValidityMs: longestValidityMs(servers, next), founders: [], isRetired: true };
+}
+
+export function isForwarding({ id }: List): boolean {
+  return id.startsWith(FORWARDING);
+}
+
+/** The id in a server's stamp, or the one that it had before it got a forwarding stamp. */
+function formerIdOf({ stamp }: FoundServer): string {
+  if (stamp === undefined) return NO_ID;
+  return isForwarding(stamp) ? stamp.id.slice(FORWARDING.length) : stamp.id;
 }

@@ -98,6 +98,34 @@ describe("a change", () => {
     expect(await stage.wait(next.extend())).toBeGreaterThan(0);
   });
 
+  test.for([3, 4, 5, 6, 7, 8, 9, 10, 11])(
+    "that removes servers under other addresses can be repeated after write %i has failed",
+    async (failing) => {
+      const stage = createStage({ n: 6 });
+      const lease = await frozenHolder(stage, stage.client({ of: ABC, aliases: ABC }));
+      let writes = 0;
+      const count = (): unknown => writes++ === failing && loseWrite();
+      const failingRemove = removed(stage, ABC).map((backend): Backend => ({
+        ...backend,
+        open: (deployment) => {
+          const session = backend.open(deployment);
+          const swapMetadata: BackendSession["swapMetadata"] = async (...args) => {
+            count();
+            return session.swapMetadata(...args);
+          };
+          return { ...session, swapMetadata };
+        },
+      }));
+      const to = { of: DEF, maxValidityMs: 5_000 };
+      const operator = stage.client({ ...to, beforeStamp: count });
+      await expect(change(stage, operator, { remove: failingRemove })).rejects.toThrow(/run it again/);
+
+      await change(stage, stage.client(to), { remove: removed(stage, ABC) });
+      await stage.wait(stage.client(to).locker.acquire("job", { waitMs: QUARANTINE_MS }));
+      expect(lease.remainingMs, "two holders").toBe(0);
+    },
+  );
+
   test("still outlasts the old leases if it is aborted, and the only old server then restarts", async () => {
     const stage = createStage();
     const lease = await frozenHolder(stage, stage.client({ of: [0] }));
@@ -390,8 +418,36 @@ describe("a change is refused, and changes no stamp,", () => {
     const options = { remove: removed(stage, [0]) };
     await expectRefusal(stage, () => change(stage, stage.client({ aliases: [0] }), options), {
       code: "SAME_BACKEND",
-      message: expect.stringMatching(/is a copy.*don't use rename.*--others-are-stopped/),
+      message: expect.stringMatching(
+        /very same server.*drop remove.*pass rename.*is a copy.*don't use rename.*--others-are-stopped/,
+      ),
     });
+  });
+
+  test.for([
+    { first: [0], second: [3] },
+    { first: [0, 1, 2], second: DEF },
+  ])("if it moves back to $first, and doesn't remove $second", async ({ first, second }) => {
+    const stage = createStage({ n: 6 });
+    await startedClient(stage, { of: first });
+    await change(stage, stage.client({ of: second }), { remove: removed(stage, first) });
+    await stage.time.advance(QUARANTINE_MS);
+    const lease = await frozenHolder(stage, stage.client({ of: second }));
+
+    const back = stage.client({ of: first });
+    const refusal = { ...TOO_FEW, message: expect.stringMatching(/has replaced b1.*\(b4.*--remove/) };
+    await expectRefusal(stage, () => change(stage, back), refusal);
+    await expectRefusal(stage, () => change(stage, back, { rename: true }), refusal);
+    await change(stage, back, { remove: removed(stage, second) });
+    await expectWaitsFor(stage, lease, back);
+  });
+
+  test("if it removes a server that has left the list already, instead of a current one", async () => {
+    const stage = createStage({ n: 6 });
+    await startedClient(stage, { of: ABC });
+    const options = { remove: removed(stage, [2]) };
+    await change(stage, stage.client({ of: ABD }), options);
+    await expectRefusal(stage, () => change(stage, stage.client({ of: [0, 4, 5] }), options), TOO_FEW);
   });
 
   test("if a server is added under the same pinned id, which could later be swapped", async () => {
