@@ -52,21 +52,31 @@ function mayMoveBack(world: World, bounds: Bounds, reached: readonly string[], i
   return kind === "ready" || kind === "unchanged";
 }
 
-/** An operator moves back, and forgets `--remove`. It takes a loss to hide the new list from that command. */
+/**
+ * An operator moves back, and forgets `--remove`. Assumption A6 excepts a loss of data, and a change that was
+ * interrupted before it had stamped the servers that both lists share.
+ */
 function leavesNewListRunning(world: World, bounds: Bounds): boolean {
   const { list, changeTo, isRenaming = false } = bounds;
   if (changeTo === undefined || isRenaming || world.losses > 0) return false;
+  const shared = list.split("").filter((name) => changeTo.includes(name));
+  if (shared.some((name) => world.servers[name]?.stamp?.isRetired === true)) return false;
+
   const next = listOf(changeTo, bounds);
   const unreached = votersOf(world, next).filter((name) => !list.includes(name));
   if (!world.running.includes(changeTo) || unreached.length < next.quorum) return false;
   return [false, true].some((renames) => mayMoveBack(world, bounds, list.split(""), renames));
 }
 
-/** With every server named, a move back needs no confirmation, however far the change has got. */
+/**
+ * With every server named, a move back needs no confirmation, however far the change has got. A copy that
+ * still has the first list's stamp is refused for its id.
+ */
 function cannotMoveBack(world: World, bounds: Bounds): boolean {
   const names = Object.keys(world.servers);
   const hasBlank = Object.values(world.servers).some(({ stamp }) => stamp === undefined);
-  if (!world.hasChangeBegun || hasBlank || bounds.isRenaming === true) return false;
+  if (!world.hasChangeBegun || hasBlank || bounds.isRenaming === true || bounds.copies !== undefined)
+    return false;
   return !mayMoveBack(world, bounds, names, false);
 }
 

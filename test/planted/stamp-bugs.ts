@@ -136,6 +136,7 @@ export const STAMP_BUGS: readonly StampBug[] = [
     without: "a change retires the servers first",
     edits: [
       edit(CHANGE_SERVERS, "reached.map(retire)", "reached.map((each) => each.identity?.incarnation)"),
+      edit(CHANGE_SERVERS, "server.isRemoved ? [forward(", "false ? [forward("),
       edit(CHANGE_SERVERS, "await saveAll(core, change, options, { areAllRetired: true });", ""),
     ],
     incident: "a change reaches only one server before it fails",
@@ -187,8 +188,15 @@ export const STAMP_BUGS: readonly StampBug[] = [
   },
   {
     without: "a refused change leaves a copy recognizable",
-    edits: [edit(CHANGE_PLAN, "&& each.mayBeCopy !== true", "")],
-    incident: "a change to copies is refused for a reason, and then tried as a rename",
+    edits: [
+      edit(CHANGE_PLAN, "&& each.mayBeCopy !== true", ""),
+      edit(
+        CHANGE_SERVERS,
+        "planOf(core, found,",
+        "planOf(core, await preparedForWrites(core, found, options),",
+      ),
+    ],
+    incident: "a move to a copy is refused for long locks, and then tried as a rename",
     harm: TWO_HOLDERS,
   },
   {
@@ -199,7 +207,7 @@ export const STAMP_BUGS: readonly StampBug[] = [
   },
   {
     without: "a removed server doesn't count for the list that has replaced it",
-    edits: [edit(LIST_CHANGE, "|| isForwarding(stamp) ||", "||")],
+    edits: [edit(LIST_CHANGE, "if (isForwarding(old)) return false;", "")],
     incident: "a change moves back to the removed servers, and forgets those that replaced them",
     harm: TWO_HOLDERS,
   },

@@ -593,14 +593,11 @@ export const INCIDENTS = {
     await world.contend(first, RECOVERY_MS);
   },
 
-  async "a change to copies is refused for a reason, and then tried as a rename"(world) {
-    const old = await world.deploy(world.pick(["V", "VVV"]));
+  async "a move to a copy is refused for long locks, and then tried as a rename"(world) {
+    const old = await world.deploy("V");
     const copies = await world.copy(old, { isDetectable: true });
-    const [blank] = world.newServers("V") as Three;
 
-    // The first may free long locks. The second lists a blank server twice.
     await world.succeeds(world.change(copies, { othersAreStopped: true, force: false }));
-    await world.succeeds(world.change([...copies, blank], { othersAreStopped: true, remove: [blank] }));
     if (await world.succeeds(world.change(copies, { rename: true })))
       await competeApart(world, world.newHost(old), world.newHost(copies));
     else await world.contend(old, RECOVERY_MS);

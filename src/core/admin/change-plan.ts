@@ -129,7 +129,7 @@ export function planServerChange(core: Parts, options: ChangeServersOptions): Pr
   return withServers(core, options, (change) => planOf(core, change, options));
 }
 
-/** Reads all servers without writing, and keeps the removed ones open for as long as `use` takes. @internal */
+/** Reads all servers without writing, and keeps the removed ones open while `use` runs. @internal */
 export async function withServers<T>(
   core: Parts,
   options: ChangeServersOptions,
@@ -322,7 +322,8 @@ function checkVerdict(
         .map(({ endpoint }) => endpoint.backend.name);
       const which = isForwarding(old) ? "that has replaced" : "on";
       const why = `the list ${which} ${formatList(stamped)} (${old.servers.join(", ")}) would keep a quorum of servers that weren't reached`;
-      throw tooFewRemoved(why, IF_YOURS, ...adviceOnCopies(old, servers), IF_STOPPED, IF_FOREIGN);
+      const onCopies = isForwarding(old) ? [] : adviceOnCopies(old, servers);
+      throw tooFewRemoved(why, IF_YOURS, ...onCopies, IF_STOPPED, IF_FOREIGN);
     }
     default:
       return unreachable(verdict);

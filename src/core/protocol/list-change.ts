@@ -165,6 +165,8 @@ export function meetsEveryQuorum(old: Stamp, servers: readonly ChangedServer[]):
 function isServerOf(old: Stamp, server: ChangedServer): boolean {
   const { address, isRemoved, isRenamed, hasNewList, isForwarded, mayBeCopy = false } = server;
   if (old.servers.includes(address)) return true;
+  // Such a stamp names a list that its server was never part of, and that may be in use.
+  if (isForwarding(old)) return false;
 
   // An interrupted change has replaced this server's old stamp, which it only did after retiring enough.
   if (isRenamed && hasNewList && old.isRetired) return true;
@@ -175,10 +177,9 @@ function isServerOf(old: Stamp, server: ChangedServer): boolean {
 /**
  * True if the server is one of `old`, or a copy of one. Lists of one server only differ in their address. A
  * stored voter's record shows nothing, because a server that was removed from the voters has the same one.
- * A forwarding stamp names a list that its server was never part of.
  */
 export function hasStampOf(old: List, { stamp }: ChangedServer): boolean {
-  if (stamp === undefined || isForwarding(stamp) || !isSameList(stamp, old)) return false;
+  if (stamp === undefined || !isSameList(stamp, old)) return false;
   return (old.servers.length > 1 || hasSameServers(stamp, old)) && !isStoredVoters(old);
 }
 
@@ -228,7 +229,7 @@ export function retired({ stamp }: ChangedServer, servers: readonly ChangedServe
   return { ...list, founders: [], isRetired: true };
 }
 
-/** Begins the id of a forwarding stamp, and is followed by the former id. A `listId` can't contain a colon. */
+/** A forwarding stamp's id is the former one with this prefix. A `listId` can't contain a colon. */
 const FORWARDING = "moved:";
 
 /**

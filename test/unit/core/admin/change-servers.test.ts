@@ -109,7 +109,7 @@ describe("a change", () => {
         ...backend,
         open: (deployment) => {
           const session = backend.open(deployment);
-          const swapMetadata: BackendSession["swapMetadata"] = async (...args) => {
+          const swapMetadata: typeof session.swapMetadata = async (...args) => {
             count();
             return session.swapMetadata(...args);
           };
@@ -440,6 +440,13 @@ describe("a change is refused, and changes no stamp,", () => {
     await expectRefusal(stage, () => change(stage, back, { rename: true }), refusal);
     await change(stage, back, { remove: removed(stage, second) });
     await expectWaitsFor(stage, lease, back);
+  });
+
+  test("if it moves back as a rename, to servers of which one has missed the move", async () => {
+    const stage = createStage({ n: 4 });
+    await startedClient(stage, { of: ABC });
+    await change(stage, stage.client({ of: [3] }), { remove: removed(stage, ABC, [2]) });
+    await expectRefusal(stage, () => change(stage, stage.client({ of: ABC }), { rename: true }), TOO_FEW);
   });
 
   test("if it removes a server that has left the list already, instead of a current one", async () => {
