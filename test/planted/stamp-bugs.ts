@@ -136,6 +136,7 @@ export const STAMP_BUGS: readonly StampBug[] = [
     without: "a change retires the servers first",
     edits: [
       edit(CHANGE_SERVERS, "reached.map(retire)", "reached.map((each) => each.identity?.incarnation)"),
+      edit(CHANGE_SERVERS, "server.isRemoved ? [forward(", "false ? [forward("),
       edit(CHANGE_SERVERS, "await saveAll(core, change, options, { areAllRetired: true });", ""),
     ],
     incident: "a change reaches only one server before it fails",
@@ -187,8 +188,27 @@ export const STAMP_BUGS: readonly StampBug[] = [
   },
   {
     without: "a refused change leaves a copy recognizable",
-    edits: [edit(CHANGE_PLAN, "checkVerdict(changeOf(found), options);", "")],
-    incident: "a change renames servers that were loaded from backups of the old ones",
+    edits: [
+      edit(CHANGE_PLAN, "&& each.mayBeCopy !== true", ""),
+      edit(
+        CHANGE_SERVERS,
+        "planOf(core, found,",
+        "planOf(core, await preparedForWrites(core, found, options),",
+      ),
+    ],
+    incident: "a move to a copy is refused for long locks, and then tried as a rename",
+    harm: TWO_HOLDERS,
+  },
+  {
+    without: "a removed server names the list that has replaced it",
+    edits: [edit(LIST_CHANGE, "return { ...next, id,", "return { ...(server.stamp ?? next),")],
+    incident: "a change moves back to the removed servers, and forgets those that replaced them",
+    harm: TWO_HOLDERS,
+  },
+  {
+    without: "a removed server doesn't count for the list that has replaced it",
+    edits: [edit(LIST_CHANGE, "if (isForwarding(old)) return false;", "")],
+    incident: "a change moves back to the removed servers, and forgets those that replaced them",
     harm: TWO_HOLDERS,
   },
   {
@@ -200,7 +220,7 @@ export const STAMP_BUGS: readonly StampBug[] = [
   {
     without: "one lone server doesn't count for another",
     edits: [edit(LIST_CHANGE, "old.servers.length > 1 || hasSameServers(stamp, old)", "true")],
-    incident: "a move to a copy of the only server removes that server's predecessor instead",
+    incident: "a move to a copy of the only server removes another lone server instead",
     harm: TWO_HOLDERS,
   },
   {
