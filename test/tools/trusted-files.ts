@@ -22,7 +22,7 @@ export const CORE: readonly { readonly files: Files; readonly duty: string }[] =
   {
     files: {
       "core/protocol":
-        "quorum time owner lock-record token tally validity deadlines extension metadata stamp assert",
+        "quorum time owner lock-record token tally validity deadlines extension metadata metadata-format stamp assert",
     },
     duty: "Decide who wins, with which token and for how long, and when a server may vote.",
   },

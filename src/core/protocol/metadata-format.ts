@@ -11,6 +11,8 @@
  *   incarnation.
  * - STAMP is `blank`, or the three words `LIST_ID/DURABLE/QUORUM/MAX_VALIDITY_MS SERVERS FOUNDERS`. Servers and
  *   founders are separated by `;`, and `-` stands for none. FOUNDERS is `retired` for a retired stamp.
+ * - In a retired stamp, LIST_ID is `none` if the server was blank (`list-change.ts`). It starts
+ *   with `moved:` if SERVERS names the list that has replaced this server.
  * - Two marks may stand among the founders, because every version copies those from stamp to stamp:
  *   `unvouched` (`stamp.ts`), and `kept-addresses`, which an earlier `change-servers` wrote and nothing reads.
  * - NAME is the end of the incarnation, and TIME is {@link Metadata.intactSinceMs}.
