@@ -8,7 +8,7 @@ import { placeFolder, withScratch } from "./servers/place-folder.mjs";
 import { runBounded } from "./servers/run-bounded.mjs";
 
 /** Change this after each release. */
-const RELEASED_COMMIT = "f3c04d5ebf43a724f07676cdbb4120f59d4ece37";
+const RELEASED_COMMIT = "b4426740f3745da51d087f5ea53c8c905fa30af1";
 
 const ROOT = fileURLToPath(new URL("..", import.meta.url));
 const CACHE = join(ROOT, ".cache/released");

@@ -9,12 +9,13 @@
  * - INCARNATION is `D.[ORIGIN.][LOSSES.]ID`. D is the first letter of the durability. ORIGIN comes from the
  *   store, and may have dots of its own. ID is random, and ends in `-evicted` if an eviction has started the
  *   incarnation.
- * - STAMP is `blank`, or the three words `LIST_ID/DURABLE/QUORUM/MAX_VALIDITY_MS SERVERS FOUNDERS`. Servers and
- *   founders are separated by `;`, and `-` stands for none. FOUNDERS is `retired` for a retired stamp.
- * - In a retired stamp, LIST_ID is `none` if the server was blank (`list-change.ts`). It starts
- *   with `moved:` if SERVERS names the list that has replaced this server.
+ * - STAMP is `blank`, or the three words `LIST_ID/DURABLE/QUORUM/MAX_VALIDITY_MS SERVERS FOUNDERS`. Servers
+ *   and founders are separated by `;`, and `-` stands for none. FOUNDERS is `retired` for a retired stamp.
+ * - In a retired stamp, LIST_ID is `none` if the server was blank (`list-change.ts`). It starts with `moved:`
+ *   if SERVERS names the list that has replaced this server.
  * - Two marks may stand among the founders, because every version copies those from stamp to stamp:
- *   `unvouched` (`stamp.ts`), and `kept-addresses`, which an earlier `change-servers` wrote and nothing reads.
+ *   `unvouched` (`stamp.ts`), and `kept-addresses`, which an earlier `change-servers` wrote and nothing
+ *   reads.
  * - NAME is the end of the incarnation, and TIME is {@link Metadata.intactSinceMs}.
  *
  * Redis's scripts can't call this file, so two of them read the text themselves. `lua/read.lua` looks for
@@ -76,8 +77,8 @@ const BLANK = "blank";
 const RETIRED = "retired";
 const NOTHING = "-";
 /**
- * Older clients copy unknown fields into the next incarnation. Without the name in this one, a restarted server
- * would inherit its predecessor's age.
+ * Older clients copy unknown fields into the next incarnation. Without the name in this one, a restarted
+ * server would inherit its predecessor's age.
  */
 const INTACT_FIELD = /^intact=(\S+)\/(\d+)$/;
 const INTACT_NAME_LENGTH = 16;
