@@ -52,6 +52,17 @@ groups:
           summary: "A guard rejected writes of {{ $labels.job }}: {{ $labels.error_type }}"
           description: "The `writeRejected` event in the log names the key. If `STALE_TOKEN` keeps coming, no holder can write: see node_modules/quorum-lock/docs/operating/runbook.md#tokens-are-rejected"
 
+      # The lock of a job that hangs is renewed for ever, so no other replica runs that job. Leaders don't count. Set
+      # the limit, in seconds, above your longest job.
+      - alert: LockHeldTooLong
+        expr: >
+          time() - min by (job, dlock_group) (dlock_lock_held_since_timestamp_seconds > 0) > 3600
+        labels:
+          severity: critical
+        annotations:
+          summary: "A lock of {{ $labels.job }} has been held for {{ $value | humanizeDuration }}"
+          description: "Its job may hang. Run `quorum-lock list` to find the holder, and see node_modules/quorum-lock/docs/operating/runbook.md#a-job-is-stuck"
+
       # Locks still work. They may stop working if another backend fails. A brief recovery doesn't restart the timer,
       # because a full memcached still grants the occasional lock.
       - alert: LockServerDown

@@ -105,14 +105,19 @@ await describeWithServer("prometheus", "the dashboard and the alerts", (name) =>
     if ("missing" in found) throw new Error(found.missing);
     const promtool = join(dirname(found.command), "promtool");
     expect(execFileSync(promtool, ["check", "metrics"], { input: page.text(), encoding: "utf8" })).toBe("");
-    expect(execFileSync(promtool, ["check", "rules", ALERTS], { encoding: "utf8" })).toMatch(/4 rules found/);
+    expect(execFileSync(promtool, ["check", "rules", ALERTS], { encoding: "utf8" })).toMatch(/5 rules found/);
   });
 
   /**
-   * Expects whether an alert fires after six minutes of these series, which have a value for every 15
-   * seconds.
+   * Expects whether an alert fires, by default after six minutes of these series. They have a value for every
+   * 15 seconds.
    */
-  async function expectAlert(alert: string, fires: boolean, input: Readonly<Record<string, string>>) {
+  async function expectAlert(
+    alert: string,
+    fires: boolean,
+    input: Readonly<Record<string, string>>,
+    after = "6m",
+  ) {
     const found = await resolveServer(name);
     if ("missing" in found) throw new Error(found.missing);
     const scenario = {
@@ -121,7 +126,7 @@ await describeWithServer("prometheus", "the dashboard and the alerts", (name) =>
       promql_expr_test: [
         {
           expr: `count(ALERTS{alertname="${alert}",alertstate="firing"})`,
-          eval_time: "6m",
+          eval_time: after,
           exp_samples: fires ? [{ labels: "{}", value: 1 }] : [],
         },
       ],
@@ -131,6 +136,14 @@ await describeWithServer("prometheus", "the dashboard and the alerts", (name) =>
     const promtool = join(dirname(found.command), "promtool");
     expect(execFileSync(promtool, ["test", "rules", file], { encoding: "utf8" })).toContain("SUCCESS");
   }
+
+  test.each([
+    { what: "a lock from an hour ago", values: "1x300", fires: true },
+    { what: "a younger lock", values: "1x100 1500x200", fires: false },
+    { what: "no lock", values: "1x100 0x200", fires: false },
+  ])("LockHeldTooLong for $what: $fires", ({ values, fires }) =>
+    expectAlert("LockHeldTooLong", fires, { dlock_lock_held_since_timestamp_seconds: values }, "62m"),
+  );
 
   test("a backend that only votes now and then counts as down", () =>
     expectAlert("LockServerDown", true, {

@@ -118,8 +118,8 @@ export function observeLocker(locker: object, observer: LockObserver): () => voi
  * must be fast. Errors that they throw are ignored. @internal
  */
 export interface LockObserver {
-  /** A lock was acquired, `waitedMs` after the call. */
-  acquired(lease: Lease, waitedMs: number): void;
+  /** A lock was acquired, `waitedMs` after the call. A leader keeps its lock for as long as it runs. */
+  acquired(lease: Lease, waitedMs: number, isLeader: boolean): void;
   /** A call failed `waitedMs` after it began. `error` is what `acquire` rejects with. */
   failed(key: string, error: unknown, waitedMs: number): void;
   /** A lease was released or lost. Called once per lease. */

@@ -190,6 +190,19 @@ test("a lock shows its age also where another process has it", async () => {
   expect((await scrape())["dlock_lock_held_since_timestamp_seconds"]).toBeCloseTo(since, 0);
 });
 
+test("a leader's lock has no age, unlike a job's", async () => {
+  const { stage, ...client } = await startedStage();
+  const scrape = measured(client);
+  const untilAborted = ({ signal }: { signal: AbortSignal }): Promise<unknown> =>
+    new Promise((resolve) => signal.addEventListener("abort", resolve));
+  void client.locker.runAsLeader("leader", untilAborted);
+  await stage.time.advance(60_000);
+  expect(await scrape()).toMatchObject({ [ACQUIRED]: 1, dlock_lock_held_since_timestamp_seconds: 0 });
+
+  await stage.wait(client.locker.acquire("job"));
+  expect((await scrape())["dlock_lock_held_since_timestamp_seconds"]).toBeGreaterThan(0);
+});
+
 describe("keys are counted in groups", () => {
   const grouped = (group: string): string => `${ACQUIRED}{dlock_group="${group}"}`;
 
