@@ -9,12 +9,28 @@ const OFFLINE_AFTER_MS = 10000;
 let updatedMs = Date.now();
 let isPointerDown = false;
 
+// Returns the node that belongs in the page: the old one if it could be updated, or else the fresh one.
 function patch(old, fresh) {
-  if (old.isEqualNode(fresh)) return;
-  const isSameShape = old.cloneNode().isEqualNode(fresh.cloneNode()) && old.childNodes.length === fresh.childNodes.length;
-  if (!isSameShape) return old.replaceWith(fresh);
-  const children = [...fresh.childNodes];
-  [...old.childNodes].forEach((child, i) => patch(child, children[i]));
+  if (old === undefined || !old.cloneNode().isEqualNode(fresh.cloneNode())) return fresh;
+  if (old.isEqualNode(fresh)) return old;
+
+  // Rows come and go, so they are paired by name. Other nodes are paired in their order.
+  const before = [...old.childNodes];
+  const rows = new Map(before.map((child) => [child.dataset?.row, child]));
+  const others = before.filter((child) => child.dataset?.row === undefined);
+  const partnerOf = ({ dataset }) => (dataset?.row === undefined ? others.shift() : rows.get(dataset.row));
+  arrange(old, [...fresh.childNodes].map((child) => patch(partnerOf(child), child)));
+  return old;
+}
+
+// A node that is moved loses its selection, so the others are moved around that one.
+function arrange(parent, children) {
+  for (const child of [...parent.childNodes]) if (!children.includes(child)) child.remove();
+  let next = parent.firstChild;
+  for (const child of children) {
+    if (child === next || child.contains(getSelection().anchorNode)) next = child.nextSibling;
+    else parent.insertBefore(child, next);
+  }
 }
 
 function showOffline(why) {

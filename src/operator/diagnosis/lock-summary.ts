@@ -66,11 +66,16 @@ export function lockStatus({ state }: KeyReport): Status {
   return { text: state, tone: STATES[state].tone };
 }
 
+/** Under a minimum hold, the state of the job says more than that of the lock. */
+function shownStatus(report: KeyReport): Status {
+  return report.job === undefined ? lockStatus(report) : JOBS[report.job];
+}
+
 export function summarizeLock(report: KeyReport): LockSummary {
-  const { key, job, heldSince, remainingMs, waiters, backends, token } = report;
+  const { key, heldSince, remainingMs, waiters, backends, token } = report;
   return {
     key: keyText(key),
-    status: job === undefined ? lockStatus(report) : JOBS[job],
+    status: shownStatus(report),
     holder: ownersOf(report).map(ownerName).join(", ") || NONE,
     heldFor: heldSince === undefined ? NONE : ageText(heldSince),
     expiresIn: remainingMs === undefined ? NONE : roughMs(remainingMs),
@@ -99,14 +104,14 @@ function ownerName({ label, process, ownerHash }: Owner): string {
   return label === undefined ? `owner ${ownerHash}` : holderName(label, process);
 }
 
-/** True if the key or an owner contains `text`, either as it is stored or as it is shown. Ignores case. */
+/** True if the key, the status or an owner contains `text`, as it is stored or shown. Ignores case. */
 export function matchesFilter(report: KeyReport, text: string): boolean {
   const wanted = text.trim().toLowerCase();
   if (wanted === "") return true;
 
   const owners = ownersOf(report);
   const stored = [report.key, ...owners.map(({ label = "" }) => label)];
-  const shown = [keyText(report.key), owners.map(ownerName).join(", ")];
+  const shown = [keyText(report.key), shownStatus(report).text, owners.map(ownerName).join(", ")];
   return [...stored, ...shown].some((each) => each.toLowerCase().includes(wanted));
 }
 

@@ -42,7 +42,7 @@ await describeWithServer("chromium", "the dashboard", () => {
     const urls = servers.map(({ url }, i) => `${url}?name=redis-${"abc"[i]}`);
     const host = await startHost(urls, label);
     await host.admin.bootstrap();
-    return { host, dashboard: await startDashboard(cli, ["--backend", urls.join()]) };
+    return { host, urls, dashboard: await startDashboard(cli, ["--backend", urls.join()]) };
   }
 
   const shows = (page: Page, text: string | RegExp): Promise<void> => page.getByText(text).first().waitFor();
@@ -62,6 +62,44 @@ await describeWithServer("chromium", "the dashboard", () => {
     await shows(page, "No locks found");
 
     expect(errors).toEqual([]);
+  });
+
+  test("keeps a selection while other rows come and go", async ({ cli, redises }) => {
+    const { host, dashboard, urls } = await deploy(cli, await redises(3));
+    const older = await host.acquire("archive", KEPT);
+    await host.acquire("payouts", KEPT);
+    const { page, errors } = await open(dashboard.url);
+    const keys = page.locator("#locks th.key");
+    await keys.getByText("payouts").selectText();
+
+    await older.release();
+    await keys.getByText("archive").waitFor({ state: "detached" });
+    await host.acquire("invoices", KEPT);
+    await shows(page, "invoices");
+    // A lock with a waiter moves to the top.
+    void (await startHost(urls, "web-2")).acquire("invoices").catch(() => undefined);
+    await keys.first().getByText("invoices").waitFor();
+
+    expect(await keys.allInnerTexts()).toEqual(["invoices", "payouts"]);
+    expect(await page.evaluate("String(getSelection())")).toBe("payouts");
+    expect(errors).toEqual([]);
+  });
+
+  test("filters by status, and doesn't call an outage empty", async ({ cli, redises }) => {
+    const servers = await redises(3);
+    const { host, dashboard } = await deploy(cli, servers);
+    await host.acquire("payouts", KEPT);
+    await host.tryWithLock("report", { minHoldMs: 600_000 }, () => undefined);
+    const { page } = await open(dashboard.url);
+    await shows(page, "report");
+
+    await page.getByRole("searchbox").fill("min-hold");
+    await page.getByRole("searchbox").press("Enter");
+    await page.getByText("payouts").waitFor({ state: "detached" });
+    await expect.poll(() => page.locator("#locks th.key").allInnerTexts()).toEqual(["report"]);
+
+    for (const server of servers) await server.stop();
+    await shows(page, "can't say which locks are held");
   });
 
   test("works by keyboard, and a refresh keeps the focus and the input", async ({ cli, redises }) => {

@@ -81,10 +81,18 @@ await describeInBrowser("the simulator", (open) => {
     await playButton(page, "Play again").waitFor();
   });
 
-  test("finds no run that breaks with all rules", async () => {
-    const page = await open("/simulator");
+  test("finds no run that breaks with all rules, and clears the broken one", async () => {
+    const page = await open("/simulator", { hurry: HURRY });
+    const broken = page.getByRole("button", { name: "Don't ask for a majority" });
+    await broken.click();
+    await sentence(page)
+      .filter({ hasText: /both have the lock/ })
+      .waitFor();
+
     await page.getByRole("button", { name: "Keep all the rules" }).click();
     await page.getByText(/^Tried \d+ runs\. None failed\./).waitFor();
+    expect(await sentence(page).innerText()).not.toContain("both have the lock");
+    expect(await broken.getAttribute("aria-pressed")).toBe("false");
     await playButton(page, "Play").waitFor();
   });
 
