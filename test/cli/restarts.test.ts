@@ -20,13 +20,15 @@ await describeWithServer("redis-7", "servers that have just started", (server) =
     const before = cli(["check", ...backends]);
     expect([await before.exited, oneLine(before.stdout())]).toEqual([
       1,
-      expect.stringMatching(/all backends are blank, and may have lost locks.*run quorum-lock init/),
+      expect.stringMatching(
+        /all backends are blank, and may have lost locks.*run quorum-lock init.*never after a restart.*take any lock/,
+      ),
     ]);
 
     const refused = cli(run);
     expect(await refused.exited).toBe(69);
     expect(refused.lines().at(-1)).toMatch(
-      /may have lost locks.*quorum-lock init runs before their first lock/,
+      /may have lost locks.*happens once.*quorum-lock init before the first lock.*never after a restart/,
     );
 
     const init = cli(["init", ...backends]);

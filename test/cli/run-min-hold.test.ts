@@ -4,7 +4,7 @@ import { initServers } from "../tools/init-servers.js";
 import { describeWithServer } from "../tools/servers/needs.js";
 import { waitUntil } from "../tools/servers/wait-until.js";
 import { OTHER, useDeployment } from "./deployment.js";
-import { MAIN, runArgs, test, type RunningCli } from "./running-cli.js";
+import { backendsOf, MAIN, runArgs, test, type RunningCli } from "./running-cli.js";
 
 const endOf = async (run: RunningCli): Promise<string> =>
   `${await run.exited} ${run.stdout()}${run.stderr()}`.trim();
@@ -72,8 +72,35 @@ await describeWithServer("redis-7", "quorum-lock run --min-hold", (server) => {
     const three = await redises(3, { server });
     const ended = await endOf(cli(runArgs(three, "--key report --min-hold 10m", ["echo", "ran"])));
     expect(ended).toMatch(
-      /^69 .*lock "report" .* work again in (9m\d+s|10m)\. .*shorter hold.*quorum-lock init/s,
+      /^69 .*lock "report" is unavailable for (9m\d+s|10m): .*failover.*init --assume-new.*never after a restart/s,
     );
+  });
+
+  test("runs once after a missed init has been made up for", async ({ cli, redises }) => {
+    const three = await redises(3, { server });
+    const settings = [...backendsOf(three), "--max-validity", "2s"];
+    const command = async (...args: readonly string[]): Promise<string> =>
+      (await endOf(cli([args[0] ?? "", ...settings, ...args.slice(1)]))).replace(/\s+/g, " ");
+    const job = (): Promise<string> =>
+      command("run", "--key", "report", "--min-hold", "1h", "--", "echo", "ran");
+    expect(await command("run", "--key", "first", "--", "true")).toMatch(/^0/);
+    expect(await command("check")).toMatch(
+      /^0 .*records only go back \d+s.*--assume-new.*never after a restart/,
+    );
+    expect(await command("init")).toMatch(/^0 nothing was changed.*--assume-new.*never after a restart/);
+    expect(await command("init", "--assume-new")).toMatch(/^64 .*a job can run twice.*--yes/);
+    expect(await job()).toMatch(/^69 /);
+
+    expect(await command("init", "--assume-new", "--yes")).toMatch(/^0 jobs with a minimum hold can run/);
+    expect(await command("check")).not.toContain("records only go back");
+    expect([await job(), await job()].map((ended) => ended.trim())).toEqual(["0 ran", "0"]);
+
+    await three[2]?.stop();
+    const refused = await command("init", "--assume-new", "--yes");
+    expect(refused).toMatch(
+      new RegExp(`^69 .*nothing was changed, because every backend must reply: \\S+${three[2]?.port}`),
+    );
+    expect(refused).not.toContain("(bootstrap)");
   });
 
   test("skips, or reports a failed run, while only one server still has the hold", async ({

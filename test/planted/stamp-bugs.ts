@@ -16,6 +16,7 @@ interface StampBug {
 
 const STAMP = "src/core/protocol/stamp";
 const METADATA = "src/core/protocol/metadata";
+const SESSION_METADATA = "src/core/session/session-metadata";
 const HOLD = "src/core/protocol/hold";
 const TALLY = "src/core/protocol/tally";
 const LIST_CHANGE = "src/core/protocol/list-change";
@@ -359,5 +360,41 @@ export const STAMP_BUGS: readonly StampBug[] = [
     edits: [edit(METADATA, "Math.max(0, wallMs - intactMs)", "wallMs")],
     incident: "servers restart between two runs of a daily job",
     harm: "QUARANTINED instead of ran",
+  },
+  {
+    without: "init --assume-new keeps the quarantine",
+    edits: [
+      edit(
+        METADATA,
+        "{ ...current, intactSinceMs: 0 }",
+        "{ ...current, intactSinceMs: 0, quarantinedUntil: 0 }",
+      ),
+    ],
+    incident: "an operator assumes that servers are new, after a majority has lost a lease",
+    harm: TWO_HOLDERS,
+  },
+  {
+    without: "init --assume-new needs a reply from every server",
+    edits: [edit("src/core/admin/bootstrap", "assumeNew && isAnySilent", "false")],
+    incident: "an operator assumes that servers are new, while the only one with a hold is silent",
+    harm: RAN_TWICE,
+  },
+  {
+    without: "init --assume-new only changes the incarnation that it has read",
+    edits: [
+      edit(
+        SESSION_METADATA,
+        "metadataAssumedIntact(metadata, incarnation)",
+        "metadataAssumedIntact(metadata, metadata.incarnation)",
+      ),
+    ],
+    incident: "an operator's assumption is delayed until its server has lost a hold",
+    harm: RAN_TWICE,
+  },
+  {
+    without: "a running client notices init --assume-new",
+    edits: [edit(SESSION_METADATA, "isSame && this.#intactSinceMs === intactSinceMs", "isSame")],
+    incident: "an operator makes up for a missed init, under a running client",
+    harm: "a job got QUARANTINED instead of ran",
   },
 ];

@@ -4,6 +4,7 @@
  * than the main simulation's faults ever take, so the seed only decides their timing and the roles of the
  * servers. No overlap is excused here.
  */
+import type { BootstrapOptions } from "../../src/core/admin/bootstrap.js";
 import { createLocker } from "../../src/core/api/create-locker.js";
 import type { Locker } from "../../src/core/api/locker.js";
 import type { Stamp } from "../../src/core/protocol/stamp.js";
@@ -283,6 +284,57 @@ export const INCIDENTS = {
     await world.tryJobOnce(unvouched, "QUARANTINED");
     await world.time.advance(HOLD_MS / 2 + 1_000);
     await world.tryJobOnce(unvouched, "ran");
+  },
+
+  async "an operator makes up for a missed init, under a running client"(world) {
+    const servers = world.newServers(world.pick(["V", "VVV"]));
+    const host = world.newHost(servers);
+    await world.nudge(host, RECOVERY_MS);
+    await world.tryJob([host], "QUARANTINED");
+
+    await world.init(servers, { assumeNew: true });
+    await world.tryJob([host], "ran");
+    for (const server of servers) server.restart();
+    await world.tryJobOnce(servers, "QUARANTINED");
+  },
+
+  async "an operator assumes that servers are new, after a majority has lost a lease"(world) {
+    const [a, b, c] = (await world.deploy(world.pick(["VVV", "VVD"]))) as Three;
+    await world.silence(await world.hold([a, b, c]));
+    for (const server of [a, b]) server.restart();
+
+    await world.init([a, b, c], { assumeNew: true });
+    await world.contend([a, b, c], RECOVERY_MS);
+  },
+
+  async "an operator assumes that servers are new, while the only one with a hold is silent"(world) {
+    const [a, b, c] = (await world.deploy("VVV")) as Three;
+    await world.tryJobOnce([a, b, c], "ran");
+    for (const server of [a, b]) server.restart();
+    await world.nudge(world.newHost([a, b, c]), RECOVERY_MS);
+
+    await world.succeeds(world.init([a, b, c], { assumeNew: true, without: [c] }));
+    await world.tryJob([world.newHost([a, b, c], { without: [c] })], "QUARANTINED");
+  },
+
+  async "an operator's assumption is delayed until its server has lost a hold"(world) {
+    const [a] = world.newServers("V") as Three;
+    await world.nudge(world.newHost([a]), RECOVERY_MS);
+    const slow = world.newHost([a]);
+    slow.links[0]?.setDelay({ toMs: [50, 50], backMs: [1, 1] });
+    const assuming = world.succeeds(slow.locker.admin.bootstrap({ assumeNew: true }));
+    // The command has read the server twice, and its write begins with the next read.
+    await world.time.advance(120);
+    slow.links[0]?.hang();
+
+    await world.init([a], { assumeNew: true });
+    await world.tryJobOnce([a], "ran");
+    a.restart();
+    await world.nudge(world.newHost([a]), 1);
+    slow.links[0]?.resume();
+    await world.until(assuming);
+    await world.time.advance(RECOVERY_MS);
+    await world.tryJobOnce([a], "QUARANTINED");
   },
 
   async "a change brings in servers that have been running, but lack a hold"(world) {
@@ -823,10 +875,10 @@ class World {
 
   async init(
     servers: readonly Server[],
-    { force, ...options }: HostOptions & { readonly force?: boolean } = {},
+    { force, assumeNew, ...options }: HostOptions & BootstrapOptions = {},
   ): Promise<void> {
     const { locker } = this.newHost(servers, options);
-    await this.until(locker.admin.bootstrap({ force }).then(() => locker.close()));
+    await this.until(locker.admin.bootstrap({ force, assumeNew }).then(() => locker.close()));
   }
 
   async change(next: readonly Server[], options: ChangeOptions): Promise<void> {

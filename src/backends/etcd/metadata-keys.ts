@@ -72,14 +72,17 @@ export class MetadataKeys {
     const quarantinedUntil = metadata?.quarantinedUntil ?? 0;
     const quarantineMs = quarantinedUntil - NOW.atMostMs;
 
-    const lease = quarantineMs > 0 ? await this.#leases.grant(quarantineMs) : undefined;
+    // The same incarnation keeps its lease. One for the remaining whole seconds would end too early.
+    const keepsLease =
+      metadata !== undefined && parseMetadata(seen?.text ?? "")?.incarnation === metadata.incarnation;
+    const lease = quarantineMs > 0 && !keepsLease ? await this.#leases.grant(quarantineMs) : undefined;
 
     // Times mean nothing without a clock.
     const timeless = metadata && { ...metadata, quarantinedUntil: 0 };
     const success = [
       put(metadataKey, timeless === undefined ? text : formatMetadata(timeless)),
       ...(lease === undefined ? [] : [put(quarantineKey, metadata?.incarnation ?? "", lease)]),
-      ...(quarantineMs > 0 ? [] : [remove(quarantineKey)]),
+      ...(quarantineMs > 0 || keepsLease ? [] : [remove(quarantineKey)]),
     ];
 
     const succeeded = await this.#connection.call(async ({ kv }) => {
@@ -87,7 +90,7 @@ export class MetadataKeys {
       const { header } = await kv.txn({ compare: [], success: [] });
       return header.cluster_id === origin && (await kv.txn({ compare: this.same(seen), success })).succeeded;
     });
-    this.#leases.drop(succeeded ? seen?.lease : lease);
+    if (!keepsLease) this.#leases.drop(succeeded ? seen?.lease : lease);
     return succeeded ? "written" : "conflict";
   }
 

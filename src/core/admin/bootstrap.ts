@@ -5,14 +5,15 @@
  * never ends a quarantine that has begun. But servers that have all restarted are blank too, and a holder
  * that has outlived them would get a rival. So it must not run whenever an application starts.
  */
-import { InvalidOptionError, NoQuorumError, type VoteReport } from "../errors/errors.js";
-import { FORCE_INIT } from "../errors/remedies.js";
+import { InvalidOptionError, NoQuorumError } from "../errors/errors.js";
+import type { Explanation } from "../errors/main-cause.js";
+import { START_MISSING } from "../errors/remedies.js";
 import { optionNames, rejectUnknownOptions } from "../errors/validate.js";
 import type { WithSystem, WithSettings, WithReporter, WithLifecycle } from "../locker/parts.js";
 import type { WithServers } from "../locker/servers/servers.js";
 import { awaitConnections } from "../locker/query/await-connections.js";
 import { expectedVote, completeVotes } from "../locker/status/availability.js";
-import { peekAt } from "../locker/query/query.js";
+import { peekAt, query } from "../locker/query/query.js";
 import { throwIfInterrupted, within } from "../locker/time/interruption.js";
 import { elapsedMs } from "../protocol/time.js";
 
@@ -22,8 +23,9 @@ export interface BootstrapReport {
    * - "initialized": the backends were new, and vote now.
    * - "in-use": some backend had a stamp already, so no quarantine was skipped.
    * - "recovered": `force` has stamped the blank backends. They vote after their quarantine.
+   * - "assumed-new": with `assumeNew`, instead of "in-use". Calls with a minimum hold are no longer refused.
    */
-  readonly outcome: "initialized" | "in-use" | "recovered";
+  readonly outcome: "initialized" | "in-use" | "recovered" | "assumed-new";
   /** The names of the backends that were blank, and have a stamp now. */
   readonly initialized: readonly string[];
 }
@@ -36,30 +38,34 @@ export interface BootstrapOptions {
    * Default false.
    */
   readonly force?: boolean | undefined;
+  /**
+   * States that the servers have lost no minimum hold, although they have been used already. Calls with such
+   * a hold then work at once, unless a quarantine is still running. Every backend must respond.
+   *
+   * Pass it only if you have just created these servers, and never after a restart, or a job could run twice.
+   * Default false.
+   */
+  readonly assumeNew?: boolean | undefined;
 }
 
-const OPTIONS = optionNames<BootstrapOptions>({ force: true });
+type Parts = WithSystem & WithSettings & WithReporter & WithLifecycle & WithServers;
+
+const OPTIONS = optionNames<BootstrapOptions>({ force: true, assumeNew: true });
 const NAME = "(bootstrap)";
+const UNCHANGED = "nothing was changed";
 
 /** See `Admin.bootstrap`. @internal */
-export async function bootstrapAll(
-  core: WithSystem & WithSettings & WithReporter & WithLifecycle & WithServers,
-  options: BootstrapOptions = {},
-): Promise<BootstrapReport> {
-  rejectUnknownOptions(options, OPTIONS, "the options of bootstrap");
-  const { force = false } = options;
-  if (typeof force !== "boolean") throw new InvalidOptionError("force", "true or false", force);
-
+export async function bootstrapAll(core: Parts, options: BootstrapOptions = {}): Promise<BootstrapReport> {
+  const { force, assumeNew } = checkedOptions(options);
   const { endpoints, servers, system, closing } = core;
   const startedAt = system.now();
-  const noQuorum = (nextStep?: string): NoQuorumError => {
-    const votes: readonly VoteReport[] = completeVotes(
+  const noQuorum = (headline: string, known?: Partial<Explanation>): NoQuorumError => {
+    const votes = completeVotes(
       core,
       endpoints.map((each) => expectedVote(core, each)),
     );
     const waitedMs = elapsedMs(startedAt, system.now());
-    const known = nextStep === undefined ? {} : { nextStep };
-    return new NoQuorumError({ key: NAME, votes, waitedMs }, known);
+    return new NoQuorumError({ key: NAME, votes, waitedMs }, known, headline);
   };
   const throwIfStopped = (): void => {
     throwIfInterrupted(closing, NAME, undefined);
@@ -72,17 +78,49 @@ export async function bootstrapAll(
   throwIfStopped();
   const replying = endpoints.filter(({ index }) => answers[index]?.kind === "reply");
   const blank = replying.filter((each) => each.server.blank !== undefined);
-  if (replying.length < core.quorum) throw noQuorum();
-  if (blank.length === replying.length && replying.length < endpoints.length && !force)
-    throw noQuorum(`the backends that respond are blank, but the others may not be: ${FORCE_INIT}`);
+  const isAnySilent = replying.length < endpoints.length;
+  if (replying.length < core.quorum) throw noQuorum(UNCHANGED);
+  // The silent server may be the only one that still has a hold, and so shows that the others aren't new.
+  if (assumeNew && isAnySilent) throw noQuorum(`${UNCHANGED}, because every backend must reply`);
+  if (blank.length === replying.length && isAnySilent && !force)
+    throw noQuorum(UNCHANGED, { nextStep: `the others have no lock data, so ${START_MISSING}` });
 
   await within(system, Infinity, closing, servers.initialize({ force }));
   throwIfStopped();
-  if (blank.some((each) => each.server.blank !== undefined))
-    throw noQuorum("not every backend was stamped, so try again");
+  const unfinished = (): NoQuorumError => noQuorum("not every backend was set up", { nextStep: "try again" });
+  if (blank.some((each) => each.server.blank !== undefined)) throw unfinished();
 
   const initialized = blank.map(({ backend }) => backend.name);
-  if (blank.length === 0) return { outcome: "in-use", initialized };
-  if (force) return { outcome: "recovered", initialized };
-  return { outcome: endpoints.every((each) => each.isInService()) ? "initialized" : "in-use", initialized };
+  if (force && blank.length > 0) return { outcome: "recovered", initialized };
+  if (assumeNew && !(await assumeAllIntact(core))) throw unfinished();
+  if (blank.length > 0 && endpoints.every((each) => each.isInService()))
+    return { outcome: "initialized", initialized };
+  return { outcome: assumeNew ? "assumed-new" : "in-use", initialized };
+}
+
+function checkedOptions(options: BootstrapOptions): { readonly force: boolean; readonly assumeNew: boolean } {
+  rejectUnknownOptions(options, OPTIONS, "the options of bootstrap");
+  const { force = false, assumeNew = false } = options;
+  if (typeof force !== "boolean") throw new InvalidOptionError("force", "true or false", force);
+  if (typeof assumeNew !== "boolean") throw new InvalidOptionError("assumeNew", "true or false", assumeNew);
+  if (force && assumeNew)
+    throw new InvalidOptionError(
+      "force",
+      "false with assumeNew, which needs a reply from every backend",
+      force,
+    );
+  return { force, assumeNew };
+}
+
+/** Resolves to false if a server has failed, or has lost data since its last reply. */
+async function assumeAllIntact(core: Parts): Promise<boolean> {
+  const writes = core.endpoints.map(async (endpoint) => {
+    const incarnation = endpoint.server.identity?.incarnation;
+    if (incarnation === undefined) return false;
+    const answer = await query(core, endpoint, (session, requester) =>
+      session.assumeIntact(incarnation, requester),
+    );
+    return answer.kind === "reply" && answer.reply;
+  });
+  return (await Promise.all(writes)).every(Boolean);
 }

@@ -5,7 +5,8 @@
  *
  * Owners are compared rather than tokens, because one lock has a different fence on each backend.
  */
-import { formatValue, InvalidOptionError, type BackendError } from "../errors/errors.js";
+import { InvalidOptionError, type BackendError } from "../errors/errors.js";
+import { formatKey } from "../errors/format.js";
 import { optionNames, rejectUnknownOptions } from "../errors/validate.js";
 import type { WithSystem, WithSettings, WithReporter, WithLifecycle } from "../locker/parts.js";
 import type { WithServers } from "../locker/servers/servers.js";
@@ -85,7 +86,7 @@ function checked(
   rejectUnknownOptions(options, OPTIONS, "the forceRelease options");
   const { token, shown } = options;
   if (shown !== undefined && (shown.key !== key || !Array.isArray(shown.backends))) {
-    throw new InvalidOptionError("shown", `a report on ${formatValue(key)} from inspect() or list()`, shown);
+    throw new InvalidOptionError("shown", `a report on ${formatKey(key)} from inspect() or list()`, shown);
   }
   return { token: token === undefined ? undefined : checkToken("token", token), shown };
 }

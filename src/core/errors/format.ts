@@ -2,13 +2,16 @@
 import { escapeUnseen } from "./escape.js";
 import { withoutQuotedInputs } from "./quoted-inputs.js";
 import { MAX_SHOWN_LENGTH, textWithoutPasswords, withoutPasswords } from "./secrets.js";
+import { shellWord } from "./shell-word.js";
+
+const MAX_VALUE_LENGTH = 80;
 
 /** A value for an error message: one short line without passwords or control characters. */
 export function formatValue(value: unknown): string {
   if (typeof value === "string") {
     if (value.length > MAX_SHOWN_LENGTH) return `a string of ${value.length} characters`;
     const text = escapeUnseen(JSON.stringify(withoutPasswords(value)));
-    return text.length <= 80 ? text : `${text.slice(0, 60)}…" (${value.length} characters)`;
+    return text.length <= MAX_VALUE_LENGTH ? text : `${text.slice(0, 60)}…" (${value.length} characters)`;
   }
   if (typeof value === "function") return "a function";
   if (value instanceof Date) return Number.isNaN(value.getTime()) ? "Invalid Date" : value.toISOString();
@@ -16,6 +19,12 @@ export function formatValue(value: unknown): string {
   if (typeof value === "object" && value !== null)
     return "then" in value ? "a promise (await it first)" : "an object";
   return typeof value === "bigint" ? `${value}n` : String(value);
+}
+
+/** A lock's key for a message. It can be pasted into a shell, unless it is long or contains a password. */
+export function formatKey(key: string): string {
+  const isShownWhole = key.length <= MAX_VALUE_LENGTH && withoutPasswords(key) === key;
+  return isShownWhole ? shellWord(key) : formatValue(key);
 }
 
 /**

@@ -70,12 +70,17 @@ export function needsOperator(code: BackendErrorCode): boolean {
   return LASTING_FAULTS.has(code) || code === "BACKEND_READONLY" || code === "BACKEND_OUT_OF_MEMORY";
 }
 
-/** After a restart, `init` could give a held lock a second holder. */
-export const INIT_FIRST = "new servers skip this wait if quorum-lock init runs before their first lock";
+/**
+ * Every message that names `init` includes this. No client can tell new servers from restarted ones, on which
+ * `init` could give a held lock a second holder.
+ */
+export const ONLY_IF_NEW = "only if you have just created these servers, and never after a restart";
+
+/** For a job with a minimum hold, on servers whose first lock came before `init`. */
+export const ASSUME_NEW: string = `You can run quorum-lock init --assume-new, but ${ONLY_IF_NEW}`;
 
 /** For a new client that finds only blank servers, while others are silent. */
-export const FORCE_INIT =
-  "bring up the missing backends, or if that is impossible, run quorum-lock init --force";
+export const START_MISSING: string = `start the missing backends, even if they are empty. If you can't, see ${DOCS}/operating/restarts.md`;
 
 export const FULL_REJECTS_WRITES = "a full server then rejects writes, including your application's";
 

@@ -46,7 +46,7 @@ export interface Metadata {
   /**
    * Since when the server has kept every lock, in milliseconds since 1970. Only calls with a minimum hold
    * depend on it (`hold.ts`). Undefined if the server can't have lost any, or if an older version has written
-   * this incarnation.
+   * this incarnation. 0 after `init --assume-new`.
    */
   readonly intactSinceMs?: number | undefined;
   /**

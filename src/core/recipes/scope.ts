@@ -3,7 +3,8 @@
  * leases, and a call that would wait for one of them fails at once.
  */
 import { AsyncLocalStorage } from "node:async_hooks";
-import { formatValue, LockHeldError } from "../errors/errors.js";
+import { LockHeldError } from "../errors/errors.js";
+import { formatKey } from "../errors/format.js";
 import {
   either,
   isInsideCallback,
@@ -99,7 +100,7 @@ export class Scope {
     const [key] = this.#borrowers?.keys.keys() ?? [];
     if (key === undefined) return result;
     const message =
-      `the callback of ${formatValue(key)} returned before a reentrant call that shares its lock, so the two did not exclude ` +
+      `the callback of ${formatKey(key)} returned before a reentrant call that shares its lock, so the two did not exclude ` +
       "each other. Await that call, or remove its reentrant option so that it waits for its turn";
     this.#engine.reporter.warnOnce({ code: "UNAWAITED_WORK", message, key });
     return result;

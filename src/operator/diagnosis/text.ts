@@ -1,13 +1,16 @@
 /** Untrusted strings and times as text, for the terminal and the dashboard. */
+import { shellWord } from "../../core/errors/shell-word.js";
 import { hostTimeZone } from "./host-time-zone.js";
 
 /** Control characters, line breaks, invisible characters, and those that change the direction of text. */
 const UNPRINTABLE = /[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/gu;
 
-/** Shows a plain key as it is, and any other key quoted, with invisible and control characters escaped. */
+/** Letters, digits, emoji, and the punctuation that means nothing to a shell. */
+const PLAIN_WORD = /^(?![#=])[\p{L}\p{M}\p{N}\p{So}_#=:./@%+,-]+$/u;
+
+/** Shows a plain key as it is, and quotes any other, so that it can be pasted into a shell. */
 export function keyText(key: string): string {
-  if (/^[\p{L}\p{N}\p{P}\p{S}]+$/u.test(key) && !key.includes('"')) return key;
-  return printable(JSON.stringify(key));
+  return PLAIN_WORD.test(key) ? key : shellWord(key);
 }
 
 /** Such as "web-3:4121", or "payout-7 on web-3:4121" for a holder with a label of its own. */

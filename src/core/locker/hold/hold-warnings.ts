@@ -2,7 +2,8 @@
  * The problems with the leases of one call that the call can't report by rejecting, mostly because `acquire`
  * has long resolved. Each warning is given once, however many keys the call has locked.
  */
-import { formatValue, type LossReason } from "../../errors/errors.js";
+import { type LossReason } from "../../errors/errors.js";
+import { formatKey } from "../../errors/format.js";
 import { CALL_KINDS } from "../../options/call-kinds.js";
 import type { ResolvedAcquire } from "../../options/calls.js";
 import type { Reporter } from "../report/reporter.js";
@@ -31,7 +32,7 @@ export class HoldWarnings {
     if (this.#hasWarnedOfAge || heldMs < LONG_HOLD_MINUTES * 60_000) return;
     this.#hasWarnedOfAge = true;
     const message =
-      `lock ${formatValue(key)} has been held for ${LONG_HOLD_MINUTES} minutes, and is renewed until you release it. ` +
+      `lock ${formatKey(key)} has been held for ${LONG_HOLD_MINUTES} minutes, and is renewed until you release it. ` +
       "Pass keepAlive: true if that is intended, or keepAlive: false to let it expire";
     this.#reporter.warnOnce({ code: "LONG_HOLD", message, key });
   }
@@ -42,7 +43,7 @@ export class HoldWarnings {
     const remedy = this.#keepAlive
       ? "Release it, or pass keepAlive: true if that is intended"
       : "Release it, or call lease.detach() to leave the lock in place";
-    const message = `this process seems to have nothing left to do, but can't exit because it still holds lock ${formatValue(key)}. ${remedy}`;
+    const message = `this process seems to have nothing left to do, but can't exit because it still holds lock ${formatKey(key)}. ${remedy}`;
     this.#reporter.warnOnce({ code: "LONG_HOLD", message, key });
   }
 
@@ -73,6 +74,6 @@ export class HoldWarnings {
   #warnOfLoss(key: string, what: string): void {
     if (this.#hasWarnedOfLoss) return;
     this.#hasWarnedOfLoss = true;
-    this.#reporter.warn({ code: "LOST_BEFORE_RELEASE", message: `lock ${formatValue(key)} ${what}`, key });
+    this.#reporter.warn({ code: "LOST_BEFORE_RELEASE", message: `lock ${formatKey(key)} ${what}`, key });
   }
 }

@@ -4,7 +4,8 @@
  * committed then, it would keep a debit without the credits.
  */
 import { types } from "node:util";
-import { formatValue, InvalidOptionError } from "../../errors/errors.js";
+import { InvalidOptionError } from "../../errors/errors.js";
+import { formatKey } from "../../errors/format.js";
 
 /** Work that only starts when somebody asks for its result, which would be after the release. */
 interface LazyWork {
@@ -124,6 +125,6 @@ function lazyWorkOf(value: object): LazyWork | undefined {
 }
 
 function lazyWorkError(key: string, { what, remedy }: LazyWork): Error {
-  const message = `the callback of ${formatValue(key)} returned ${what}, whose work would run without the lock or not at all. ${remedy}`;
+  const message = `the callback of ${formatKey(key)} returned ${what}, whose work would run without the lock or not at all. ${remedy}`;
   return new InvalidOptionError("callback", "a function that awaits its work", what, message);
 }

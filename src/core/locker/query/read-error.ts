@@ -20,7 +20,7 @@ interface FailedRead {
   readonly known: Explanation | undefined;
 }
 
-const NOT_STARTED = "a quarantine only starts with the next attempt to lock";
+const NOT_STARTED = "A quarantine only starts with the next attempt to lock";
 
 /** `readings` has one entry per endpoint. */
 export function readError(

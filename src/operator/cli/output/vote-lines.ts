@@ -23,6 +23,7 @@ export function voteLines(votes: readonly VoteReport[]): readonly string[] {
 
 function voteText({ vote, error, remainingMs, cause }: VoteReport): string {
   if (error !== undefined) return messageWithoutBackend(error);
+  if (cause === "hold") return "its records don't go back as far as the minimum hold";
   const remaining = remainingMs === undefined ? "" : ` for another ${formatMs(remainingMs)}`;
   return `${TEXTS[vote]}${remaining}${cause === "eviction" ? " after evicting keys" : ""}`;
 }

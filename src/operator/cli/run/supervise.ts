@@ -11,16 +11,23 @@
  *    succeeds now. A command whose processes all exit in time skips this phase.
  * 5. Finished: all processes are gone, or have survived SIGKILL for too long.
  */
-import { formatValue, type LossReason, type VoteReport } from "../../../core/errors/errors.js";
+import { type LossReason, type VoteReport } from "../../../core/errors/errors.js";
 import { explained, mainCause } from "../../../core/errors/main-cause.js";
-import { formatList, formatMs } from "../../../core/errors/format.js";
+import { formatKey, formatList, formatMs } from "../../../core/errors/format.js";
 import type { Locker } from "../../../core/api/locker.js";
 import type { MultiLease } from "../../../core/locker/hold/several-keys.js";
 import { endingInstants, type EndingInstants, type EndingTimes } from "./kill-deadlines.js";
 import type { GatedCommand } from "./gate.js";
 import { groupOf, livingGroups, signalAll, signalGroup, terminateAll } from "./process-group.js";
 import { before, earlier, instantIn, msUntil, type SharedInstant } from "./shared-clock.js";
-import { ENDING_SIGNALS, LEADER_SIGNALS, PAUSE_REFUSED, PAUSE_SIGNAL, STOPPING_SIGNALS } from "../signals.js";
+import {
+  ENDING_SIGNALS,
+  HUNG_UP,
+  LEADER_SIGNALS,
+  PAUSE_REFUSED,
+  PAUSE_SIGNAL,
+  STOPPING_SIGNALS,
+} from "../signals.js";
 import { printError } from "../output/terminal.js";
 import type { Watchdog, WatchdogEvents } from "./watchdog.js";
 
@@ -75,6 +82,8 @@ const SECOND_CTRL_C_MS = 2_000;
  * as one.
  */
 const SAME_CTRL_C_MS = 200;
+/** 128 plus the number of SIGHUP, as a shell reports it. */
+const KILLED_BY_HANGUP = 129;
 
 /** Starts the command once the watchdog is ready, and supervises it until all its processes are gone. */
 export class Supervisor implements WatchdogEvents {
@@ -88,6 +97,7 @@ export class Supervisor implements WatchdogEvents {
   #exitCode: number | undefined;
   /** A command that is asked to stop may exit with 0 before it has finished. */
   #isAskedToStop = false;
+  #wasHungUp = false;
   #hasSucceeded = false;
   #timeoutAt: SharedInstant | undefined;
   #lingerUntil: SharedInstant | undefined;
@@ -132,6 +142,7 @@ export class Supervisor implements WatchdogEvents {
     if (ENDING_SIGNALS.includes(signal) && this.#isWaitingAfterSuccess()) return this.#stopWaiting(signal);
 
     this.#isAskedToStop ||= STOPPING_SIGNALS.includes(signal);
+    this.#wasHungUp ||= signal === "SIGHUP";
     if (signal === "SIGINT") return this.#handleCtrlC();
 
     if (!LEADER_SIGNALS.includes(signal)) signalGroup(this.#group, signal);
@@ -149,6 +160,7 @@ export class Supervisor implements WatchdogEvents {
       ? earlier(patientUntil, this.#timeoutAt ?? patientUntil)
       : instantIn(LINGER_MS);
     this.#check();
+    if (this.#wasHungUp && exitCode === KILLED_BY_HANGUP) printError(HUNG_UP);
   }
 
   #isWaitingAfterSuccess(): boolean {
@@ -317,7 +329,7 @@ export class Supervisor implements WatchdogEvents {
     if (this.#failed !== undefined) {
       const { key, votes } = this.#failed;
       const { cause, nextStep } = mainCause(votes);
-      return explained(`no quorum to renew lock ${formatValue(key)}`, {
+      return explained(`no quorum to renew lock ${formatKey(key)}`, {
         cause: `${cause}; ${action}`,
         nextStep,
       });
@@ -327,7 +339,7 @@ export class Supervisor implements WatchdogEvents {
 }
 
 export function keysText(keys: readonly string[]): string {
-  return formatList(keys.map(formatValue));
+  return formatList(keys.map(formatKey));
 }
 
 /** Reads the clocks before the lease, so that a stall in between makes the deadline early, never late. */

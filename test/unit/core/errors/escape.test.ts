@@ -2,6 +2,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { escapeUnseen } from "../../../../src/core/errors/escape.js";
 import { describeError, describeStack, formatValue } from "../../../../src/core/errors/format.js";
+import { shellWord } from "../../../../src/core/errors/shell-word.js";
 import { BackendError, type Logger } from "../../../../src/index.js";
 import { startedStage } from "../locker/stage.js";
 
@@ -42,12 +43,12 @@ test("messages and log lines escape a key, and an error's field keeps it", async
   const lease = await stage.wait(locker.acquire(ODD));
 
   const held = await stage.error(stage.client().locker.acquire(ODD, { waitMs: 0 }));
-  expect(held).toMatchObject({ key: ODD, message: expect.stringContaining(ESCAPED) as string });
+  expect(held).toMatchObject({ key: ODD, message: expect.stringContaining(shellWord(ODD)) as string });
 
   await stage.wait(locker.admin.forceRelease(ODD));
-  expect((await stage.error(lease.extend())).message).toContain(ESCAPED);
+  expect((await stage.error(lease.extend())).message).toContain(shellWord(ODD));
   expect(lines).toContainEqual([
     expect.objectContaining({ key: ESCAPED }),
-    `lease lost on "${ESCAPED}": revoked`,
+    `lease lost on ${shellWord(ODD)}: revoked`,
   ]);
 });
