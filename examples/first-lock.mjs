@@ -2,8 +2,7 @@
 // #region withLock
 import { openLocker } from "quorum-lock/config";
 
-// QUORUM_LOCK_BACKENDS=redis://127.0.0.1:6379,etcd://127.0.0.1:2379,memcached://127.0.0.1:11211
-const locker = await openLocker();
+const locker = await openLocker(); // reads QUORUM_LOCK_BACKENDS
 
 await locker.withLock("report:daily", async (lease) => {
   console.log(`Holding ${lease.key}, with fencing token ${lease.token}`);

@@ -73,7 +73,7 @@ export function runIdOf(owner: string): string | undefined {
 
 /**
  * Marks an {@link ownerSuffix} with the length of a callback's minimum hold. The mark must not be "*":
- * version 0.1.0 reads the id of a record there, and shows a job without a record as finished.
+ * version 0.2.0 reads the id of a record there, and shows a job without a record as finished.
  */
 export function holdSuffix(minHoldMs: number, suffix: string): string {
   return HOLD_MARK + minHoldMs + suffix;

@@ -11,31 +11,36 @@ import { root } from "../package/installed.js";
 import { newcomer } from "../package/newcomer.js";
 
 const PROGRAMS = ["redis-server", "etcd", "memcached"];
+const FIRST_LOCK = /^Holding report:daily, with fencing token \d+$/m;
 
 await describeWithAllServers([...QUORUM, "postgres"], "from a fresh clone,", () => {
   test("the README leads to a guarded write", async () => {
-    const { clone, commandsOf, shell } = await setUp();
-    const [inClone = "", steps = "", ...unread] = commandsOf("README.md");
-    const [, withDocker = "", withoutDocker = ""] = commandsOf("docs/start.md");
+    const { clone, project, commandsOf, shell } = await setUp();
+    const [install, inMemory, onServers = "", deposit, inClone = "", ...unread] = commandsOf("README.md");
+    const [, , withDocker = "", withoutDocker = ""] = commandsOf("docs/start.md");
     expect(unread).toEqual([]);
-    expect(steps).toContain(withDocker);
+    expect(onServers).toContain(withDocker);
+    saveFirstProgram("README.md", project);
 
-    expect(await shell(steps.replace(withDocker, withoutDocker))).toMatch(
-      /^Holding report:daily, with fencing token \d+$.*^Importing page 3$.*^Added 20 to 100, with token \d+$/ms,
-    );
+    const steps = [install, inMemory, onServers.replace(withDocker, withoutDocker), deposit];
+    const output = await shell(steps.join("\n"));
+    expect(output.match(new RegExp(FIRST_LOCK, "gm"))).toHaveLength(3);
+    expect(output).toMatch(/^Added 20 to 100, with token \d+$/m);
     // The second line runs the core tests, as CI does.
     expect(await shell(`cd ${clone}\n${inClone.split("\n")[0]}`)).toContain("but is rejected");
   });
 
   test("the start page leads to a rejected stale write", async () => {
     const { project, commandsOf, shell } = await setUp();
-    const [install, withDocker, servers, backends, stale, ...unread] = commandsOf("docs/start.md");
+    const [install, inMemory, withDocker, servers, backends, stale, ...unread] = commandsOf("docs/start.md");
     expect(unread).toEqual([]);
 
     cpSync(`${root}examples/start`, project, { recursive: true });
+    saveFirstProgram("docs/start.md", project);
 
     const output = await shell(`
       ${install}
+      ${inMemory}
       test -f ${/\S+\.yaml/.exec(withDocker ?? "")?.[0]}
       ${servers}
       ${backends}
@@ -44,9 +49,14 @@ await describeWithAllServers([...QUORUM, "postgres"], "from a fresh clone,", () 
       node stale.js
       quorum-lock check || true
     `);
+    expect(output).toMatch(FIRST_LOCK);
     expect(output).toMatch(/^STALE_TOKEN$.*^STALE_TOKEN$.*ECONNREFUSED/ms);
   });
 });
+
+function saveFirstProgram(page: string, project: string): void {
+  writeFileSync(join(project, "first-lock.mjs"), blocksOf(page, "js", [])[0] ?? "");
+}
 
 /** A user without Docker, who has installed the backends and has an empty database. */
 async function setUp() {

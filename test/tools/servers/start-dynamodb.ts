@@ -1,4 +1,4 @@
-// dynalite, an emulator of DynamoDB, for the recipe in docs/locking/fencing.md.
+// dynalite, an emulator of DynamoDB, for the recipe in docs/locking/other-guards.md.
 import { DynamoDB } from "@aws-sdk/client-dynamodb";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
