@@ -18,7 +18,7 @@ await describeWithServer("redis-7", "the command line in a terminal", (server) =
     await leave("asked", [0, 1, 2]);
     for (const answer of ["n\n", "\n", "yo\n", "\u0004"]) {
       const terminal = cliInTerminal(["release", "asked", "--force", ...backends]);
-      await terminal.shows(/This does not stop the holder: .*\n.*\nForce-release it\? \[y\/N\] $/);
+      await terminal.shows(/This does not stop the holder: (.*\n)+Force-release it\? \[y\/N\] $/);
       terminal.type(answer);
       expect(await terminal.exited).toBe(1);
       expect(terminal.text()).toMatch(/not confirmed, nothing was changed; answer y, or add --yes\n/);

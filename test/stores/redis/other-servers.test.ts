@@ -95,7 +95,7 @@ await describeWithServer("redis-7", "an unusual server", () => {
     const running = await server();
     for (const [reply, code, words] of [
       [["old"], "BACKEND_UNSUPPORTED", /too old: upgrade to Redis 6/],
-      [[null, "INFO reports no run_id"], "BACKEND_NO_PERMISSION", /\(INFO reports no run_id\)/],
+      [[null, "INFO reports no run_id"], "BACKEND_UNSUPPORTED", /no run_id/],
       [[], "BACKEND_NO_PERMISSION", /INFO cannot be read/],
     ] as const) {
       for (const method of ["eval", "evalsha"] as const)

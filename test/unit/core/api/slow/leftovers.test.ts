@@ -18,6 +18,8 @@ interface Call {
   readonly block?: (locker: Locker, key: string, job: () => unknown) => Promise<unknown>;
   /** The options that the call doesn't have. */
   readonly lacks?: readonly (keyof Options)[];
+  /** Like a call with `waitMs: 0`, it may return before its release has reached the slowest server. */
+  readonly isRefusedAtOnce?: true;
 }
 
 const LONG_MS = 600_000;
@@ -129,6 +131,7 @@ const CALLS: Readonly<Record<string, Call>> = {
       unlessSkipped(locker.readWriteLock(key).tryWithWrite(ofTry(options), job)),
     block: (locker, key, job) => locker.readWriteLock(key).withRead(job),
     lacks: ["waitMs"],
+    isRefusedAtOnce: true,
   },
   runAsLeader: {
     run: (locker, key, { signal }, job) => locker.runAsLeader(key, { signal }, job),
@@ -355,7 +358,8 @@ async function play(world: World, key: string, call: Call, ending: Ending): Prom
   expect(starts > 0, "whether the job has started").toBe(ending.startsJob);
   // The caller's thread may go to sleep now. The other locker reads the servers before a request that is
   // still on its way.
-  if (heldForMs !== undefined && ending.options?.waitMs !== 0 && !ending.startsJob)
+  const hasWaited = ending.options?.waitMs !== 0 && call.isRefusedAtOnce !== true;
+  if (heldForMs !== undefined && hasWaited && !ending.startsJob)
     expect(await world.wait(lockedKeys(other)), "locks when the call has ended").toEqual(lockedBefore);
 
   for (const link of links) link.revive();
