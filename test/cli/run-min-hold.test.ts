@@ -88,7 +88,9 @@ await describeWithServer("redis-7", "quorum-lock run --min-hold", (server) => {
       /^0 .*records only go back \d+s.*--assume-new.*never after a restart/,
     );
     expect(await command("init")).toMatch(/^0 nothing was changed.*--assume-new.*never after a restart/);
-    expect(await command("init", "--assume-new")).toMatch(/^64 .*a job can run twice.*--yes/);
+    expect(await command("init", "--assume-new")).toMatch(
+      /^64 .*replace other servers.*a job can run twice.*--yes/,
+    );
     expect(await job()).toMatch(/^69 /);
 
     expect(await command("init", "--assume-new", "--yes")).toMatch(/^0 jobs with a minimum hold can run/);
@@ -100,7 +102,7 @@ await describeWithServer("redis-7", "quorum-lock run --min-hold", (server) => {
     expect(refused).toMatch(
       new RegExp(`^69 .*nothing was changed, because every backend must reply: \\S+${three[2]?.port}`),
     );
-    expect(refused).not.toContain("(bootstrap)");
+    expect(refused).not.toMatch(/\(bootstrap\)|not waited for/);
   });
 
   test("skips, or reports a failed run, while only one server still has the hold", async ({

@@ -5,7 +5,7 @@
  * never ends a quarantine that has begun. But servers that have all restarted are blank too, and a holder
  * that has outlived them would get a rival. So it must not run whenever an application starts.
  */
-import { InvalidOptionError, NoQuorumError } from "../errors/errors.js";
+import { InvalidOptionError, NoQuorumError, type VoteReport } from "../errors/errors.js";
 import type { Explanation } from "../errors/main-cause.js";
 import { START_MISSING } from "../errors/remedies.js";
 import { optionNames, rejectUnknownOptions } from "../errors/validate.js";
@@ -42,8 +42,8 @@ export interface BootstrapOptions {
    * States that the servers have lost no minimum hold, although they have been used already. Calls with such
    * a hold then work at once, unless a quarantine is still running. Every backend must respond.
    *
-   * Pass it only if you have just created these servers, and never after a restart, or a job could run twice.
-   * Default false.
+   * Pass it only if you have just created these servers, and never after a restart or a move from other
+   * servers. Otherwise a job could run twice, or a lock could have two holders. Default false.
    */
   readonly assumeNew?: boolean | undefined;
 }
@@ -60,9 +60,13 @@ export async function bootstrapAll(core: Parts, options: BootstrapOptions = {}):
   const { endpoints, servers, system, closing } = core;
   const startedAt = system.now();
   const noQuorum = (headline: string, known?: Partial<Explanation>): NoQuorumError => {
-    const votes = completeVotes(
+    const expected = completeVotes(
       core,
       endpoints.map((each) => expectedVote(core, each)),
+    );
+    // Every backend was waited for, so one without a fault has replied.
+    const votes = expected.map((each): VoteReport =>
+      each.vote === "not-awaited" ? { ...each, vote: "confirmed" } : each,
     );
     const waitedMs = elapsedMs(startedAt, system.now());
     return new NoQuorumError({ key: NAME, votes, waitedMs }, known, headline);

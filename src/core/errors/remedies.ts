@@ -77,7 +77,7 @@ export function needsOperator(code: BackendErrorCode): boolean {
 export const ONLY_IF_NEW = "only if you have just created these servers, and never after a restart";
 
 /** For a job with a minimum hold, on servers whose first lock came before `init`. */
-export const ASSUME_NEW: string = `You can run quorum-lock init --assume-new, but ${ONLY_IF_NEW}`;
+export const ASSUME_NEW: string = `If no job has run on other servers before, you can run quorum-lock init --assume-new, but ${ONLY_IF_NEW}`;
 
 /** For a new client that finds only blank servers, while others are silent. */
 export const START_MISSING: string = `start the missing backends, even if they are empty. If you can't, see ${DOCS}/operating/restarts.md`;

@@ -2,7 +2,8 @@
  * `quorum-lock init`: stamps new servers without a quarantine, or with `--force`, without the missing ones.
  */
 import type { BootstrapReport } from "../../../core/admin/bootstrap.js";
-import { ONLY_IF_NEW } from "../../../core/errors/remedies.js";
+import { ASSUME_NEW, ONLY_IF_NEW } from "../../../core/errors/remedies.js";
+import type { ResolvedOptions } from "../../../core/options/locker.js";
 import { usage, type Arguments } from "../arguments.js";
 import { readCommonOptions } from "../common-options.js";
 import { confirm } from "../confirm.js";
@@ -19,40 +20,47 @@ const RISK_OF_FORCING =
   "servers look new, and they would skip their quarantine.";
 
 const RISK_OF_ASSUMING =
-  "This states that the servers have lost no minimum hold. If they have, a job can run twice. Continue " +
+  "This states that the servers have lost no lock and no minimum hold, and that they don't replace other " +
+  "servers on which a job has run. Otherwise a job can run twice, or a lock can have two holders. Continue " +
   `${ONLY_IF_NEW}.`;
 
 const TOO_LATE =
-  "nothing was changed: these backends are in use already, and init never shortens a quarantine. If a job " +
-  `with a minimum hold is refused, you can add --assume-new, but ${ONLY_IF_NEW}`;
+  "nothing was changed: these backends are in use already, and init never shortens a quarantine";
 
 export async function init(args: Arguments): Promise<number> {
   const [force, assumeNew] = [args.has("force"), args.has("assume-new")];
   if (force && assumeNew)
     throw usage("init", "--assume-new needs a reply from every backend, so it can't be used with --force");
 
-  // After --force, the missing backends and the quarantine would read as a failure.
-  const withBackends = force ? withLocker : withOperatorLocker;
+  // After either flag, the missing backends or the quarantine would read as a failure.
+  const withBackends = force || assumeNew ? withLocker : withOperatorLocker;
   return withBackends(await readCommonOptions(args), async (locker, resolved) => {
-    const { deployment } = resolved;
     if (force) await confirm("init", args, `${wrapped(RISK_OF_FORCING)}\nContinue without them?`);
     if (assumeNew) await confirm("init", args, `${wrapped(RISK_OF_ASSUMING)}\nAre these servers new?`);
 
     const report = await locker.admin.bootstrap({ force, assumeNew });
-    print(
-      wrapped(reportText(report, deployment.restartGuard === "off" ? "at once" : "after its quarantine")),
-    );
+    for (const line of reportLines(report, resolved)) print(wrapped(line));
     const isFirstUse = report.outcome === "initialized" || report.outcome === "recovered";
     if (isFirstUse) for (const line of stampedAddressLines(resolved)) print(wrapped(line));
     return EXIT.ok.code;
   });
 }
 
-function reportText({ outcome, initialized }: BootstrapReport, when: string): string {
+function reportLines(
+  { outcome, initialized }: BootstrapReport,
+  { deployment, backends }: ResolvedOptions,
+): readonly string[] {
   const names = initialized.join(", ");
-  if (outcome === "initialized") return `in service: ${names}`;
+  if (outcome === "initialized") return [`in service: ${names}`];
+
+  const when = deployment.restartGuard === "off" ? "at once" : "after its quarantine";
+  const stamped =
+    initialized.length === 0 ? [] : [`stamped: ${names}; each may have lost locks, so it votes ${when}`];
   if (outcome === "assumed-new")
-    return "jobs with a minimum hold can run as soon as any quarantine has ended";
-  if (initialized.length > 0) return `stamped: ${names}; each may have lost locks, so it votes ${when}`;
-  return TOO_LATE;
+    return [...stamped, "jobs with a minimum hold can run as soon as any quarantine has ended"];
+  if (stamped.length > 0) return stamped;
+
+  // With a durable backend, new servers never refuse such a job.
+  if (backends.some(({ capabilities }) => capabilities.durable)) return [TOO_LATE];
+  return [`${TOO_LATE}.`, `Jobs with a minimum hold may be refused for longer. ${ASSUME_NEW}`];
 }
