@@ -16,7 +16,7 @@ const FIRST_LOCK = /^Holding report:daily, with fencing token \d+$/m;
 await describeWithAllServers([...QUORUM, "postgres"], "from a fresh clone,", () => {
   test("the README leads to a guarded write", async () => {
     const { clone, project, commandsOf, shell } = await setUp();
-    const [install, inMemory, onServers = "", deposit, inClone = "", ...unread] = commandsOf("README.md");
+    const [install, inMemory, inClone = "", onServers = "", deposit, ...unread] = commandsOf("README.md");
     const [, , withDocker = "", withoutDocker = ""] = commandsOf("docs/start.md");
     expect(unread).toEqual([]);
     expect(onServers).toContain(withDocker);
