@@ -58,14 +58,21 @@ function byTicks<T>(running: Running<T>, run: () => void): Promise<T> {
   });
 }
 
-async function byTurns<T>(running: Running<T>): Promise<T> {
-  for (;;) {
-    const step = running.next();
-    if (step.done === true) return step.value;
-    do {
-      await new Promise<void>((done) => {
-        setImmediate(done);
-      });
-    } while (step.value());
-  }
+/** Events don't run inside a microtask, where promises would come before `process.nextTick`. */
+function byTurns<T>(running: Running<T>): Promise<T> {
+  return new Promise((resolve, reject) => {
+    let stretch: Stretch | undefined;
+    setImmediate(function turn() {
+      try {
+        if (stretch?.() !== true) {
+          const step = running.next();
+          if (step.done === true) return resolve(step.value);
+          stretch = step.value;
+        }
+        setImmediate(turn);
+      } catch (error) {
+        reject(error as Error);
+      }
+    });
+  });
 }
