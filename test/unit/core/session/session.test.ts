@@ -13,11 +13,17 @@ const TICKET = { id: "1", since: 1n, waitsMs: 10_000 };
 const INSPECT = { mayLockForMs: undefined };
 
 /** A session on a store whose clock stands still. */
-async function setUp(difference: Partial<Store<unknown>> = {}, longerMs = 0) {
+async function setUp(difference: Partial<Store<unknown>> = {}, longerMs = 0, onRefused?: () => void) {
   const backend = memory({ clock: { nowMs: () => 1_000, wallMicros: () => 1_000_000n } });
   const store = { ...backend.open(DEPLOYMENT), ...difference };
   await putInService(openSession(backend, DEPLOYMENT), DEPLOYMENT);
-  return { store, session: openSession({ ...backend, open: () => store }, DEPLOYMENT, { longerMs }) };
+  return {
+    store,
+    session: openSession({ ...backend, open: () => store }, DEPLOYMENT, {
+      longerMs,
+      ...(onRefused && { onRefused }),
+    }),
+  };
 }
 
 test("uses only the fast path once it knows that the backend votes", async () => {
@@ -170,6 +176,26 @@ test("checks the metadata record after a reconnect, unless it has never used the
   read.mockClear();
   await reconnect();
   expect(read).toHaveBeenCalledOnce();
+});
+
+test("reports a refusal that it finds after a reconnect", async () => {
+  let reconnect = async (): Promise<unknown> => undefined;
+  const onRefused = vi.fn();
+  const { store, session } = await setUp(
+    { onReconnect: (listener) => void (reconnect = listener) },
+    0,
+    onRefused,
+  );
+  await session.status();
+  const { metadata, origin } = await store.read([], INSPECT);
+  await store.swapMetadata(
+    String(metadata?.value).replace(DEPLOYMENT.list.id, "other"),
+    metadata?.version,
+    origin,
+  );
+
+  await expect(reconnect()).rejects.toMatchObject({ code: "BACKEND_METADATA_MISMATCH" });
+  expect(onRefused).toHaveBeenCalledOnce();
 });
 
 test("neither frees a key nor raises its counter under the metadata record of a newer version", async () => {
