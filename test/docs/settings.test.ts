@@ -22,7 +22,7 @@ test("the example file", () => {
 test("the servers in variables", () => {
   const values = ["README.md", ...docsPages()].flatMap((page) =>
     [...textOf(page).matchAll(/\bQUORUM_LOCK_BACKENDS=('[^']+'|[^\s`]+)/g)].map(([, value = ""]) =>
-      value.replaceAll("'", ""),
+      value.replaceAll("'", "").replace('"$DATABASE_URL"', "postgres://postgres@127.0.0.1:5432/postgres"),
     ),
   );
   expect(values.length).toBeGreaterThan(9);

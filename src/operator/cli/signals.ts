@@ -22,7 +22,7 @@ export const LEADER_SIGNALS: readonly NodeJS.Signals[] = ["SIGTERM", "SIGUSR1", 
 export const PAUSE_SIGNAL: NodeJS.Signals = "SIGTSTP";
 export const PAUSE_REFUSED =
   "cannot be suspended, because the lock would expire; press Ctrl-C to stop the command";
-/** Node resets an ignored SIGHUP before any of our code runs, so we can't tell that `nohup` has started us. */
+/** Node resets an ignored SIGHUP before any of our code runs, so we can't tell that `nohup` started us. */
 export const HUNG_UP =
   "the command was ended by SIGHUP, as at a logout. nohup can't prevent that, so start quorum-lock with setsid, or in tmux";
 
