@@ -31,7 +31,7 @@ async function clientWithoutField(serverPort: number): Promise<Redis> {
   return client;
 }
 
-await describeWithServers(["redis-6"], "a server without a replication id", (serverName) => {
+await describeWithServers(["redis-7"], "a server without a replication id", (serverName) => {
   test("grants locks, and is quarantined after a restart with its data", async ({ server, session }) => {
     const running = await server({ server: serverName, appendOnly: "always" });
     const opened = session(redis(await clientWithoutField(running.port)), { quarantineMs: 60_000 });
