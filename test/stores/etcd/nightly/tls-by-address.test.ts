@@ -25,7 +25,7 @@ await describeWithServer("etcd-3.5", "TLS to an IP address on the newest Node", 
     expect(await runOnNewestNode(url, "3s")).toMatchObject({
       code: 69,
       stdout: "",
-      stderr: expect.stringContaining("set tls.servername to a host name in the server's certificate"),
+      stderr: expect.stringContaining("Set tls.servername to a host name in the server's certificate"),
     });
     expect(await runOnNewestNode(`${url}&tls.servername=locks.internal`, "60s")).toEqual({
       stdout: "ran\n",
