@@ -77,7 +77,7 @@ await describeWithServer("redis-7", "inspect and list", (server) => {
       ["KEY", "STATUS", "HOLDER", "AGE", "EXPIRES", "WAITING", "BACKENDS", "TOKEN"],
       ["list:orphan", "orphan", owner, "-", time, "-", "1 of 3", "-"],
       ["list:held", "held", expect.stringMatching(/^\S+:\d+$/), time, time, "-", "3 of 3", token],
-      [String.raw`"list:with space\u001b[31m"`, "held", owner, "-", time, "-", "2 of 3", "-"],
+      [String.raw`$'list:with space\x1b\x5b31m'`, "held", owner, "-", time, "-", "2 of 3", "-"],
     ]);
     const none = cli(["list", "nothing:", ...backends]);
     expect([await none.exited, none.stdout(), none.stderr()]).toEqual([0, "", ""]);

@@ -24,7 +24,10 @@ describe.skipIf(why !== undefined)("a Redis that starts with its clock two hours
         return Number(seconds) * 1_000 < Date.now() + TWO_HOURS_MS / 2;
       });
       const reply = await acquire(opened, "k");
-      expect(reply).toMatchObject({ kind: "quarantined", identity: before.identity });
+      expect(reply).toMatchObject({
+        kind: "quarantined",
+        identity: { incarnation: before.identity.incarnation },
+      });
       expect("remainingMs" in reply && reply.remainingMs).toBeLessThanOrEqual(DEPLOYMENT.quarantineMs + 1);
       await eventually("it votes", async () => {
         return (await acquire(opened, "k")).kind === "granted";

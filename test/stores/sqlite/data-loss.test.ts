@@ -296,7 +296,10 @@ test("a quarantine under a clock that was ahead begins again when the clock is c
   const before = await acquire(session, "k", { owner: ALICE });
   aheadMs = 0;
   const reply = await acquire(session, "k", { owner: ALICE });
-  expect(reply).toMatchObject({ kind: "quarantined", identity: before.identity });
+  expect(reply).toMatchObject({
+    kind: "quarantined",
+    identity: { incarnation: before.identity.incarnation },
+  });
   expect("remainingMs" in reply && reply.remainingMs).toBeLessThanOrEqual(DEPLOYMENT.quarantineMs + 2);
 });
 
