@@ -303,7 +303,9 @@ await describeWithServer("postgres", "checkPostgresToken", () => {
       "%s",
       async (name, guard) => {
         const id = 100 + Object.keys(broken).indexOf(name);
-        const verdict = await runHolders(await resource(id, LOW_LEVEL, guard), planOf(`broken: ${name}`, 60));
+        // On a busy machine, few pauses last long enough for the next holder to write.
+        const plan = { ...planOf(`broken: ${name}`, 180), pausesEach: 150 };
+        const verdict = await runHolders(await resource(id, LOW_LEVEL, guard), plan);
         expect(verdict.violations).not.toEqual([]);
       },
       900_000,
