@@ -12,7 +12,7 @@ import { optionNames, rejectUnknownOptions } from "../errors/validate.js";
 import type { WithSystem, WithSettings, WithReporter, WithLifecycle } from "../locker/parts.js";
 import type { WithServers } from "../locker/servers/servers.js";
 import { awaitConnections } from "../locker/query/await-connections.js";
-import { expectedVote, completeVotes } from "../locker/status/availability.js";
+import { availabilityOf, expectedVote, completeVotes } from "../locker/status/availability.js";
 import { peekAt, query } from "../locker/query/query.js";
 import { throwIfInterrupted, within } from "../locker/time/interruption.js";
 import { elapsedMs } from "../protocol/time.js";
@@ -83,7 +83,8 @@ export async function bootstrapAll(core: Parts, options: BootstrapOptions = {}):
   const replying = endpoints.filter(({ index }) => answers[index]?.kind === "reply");
   const blank = replying.filter((each) => each.server.blank !== undefined);
   const isAnySilent = replying.length < endpoints.length;
-  if (replying.length < core.quorum) throw noQuorum(UNCHANGED);
+  if (replying.length < core.quorum)
+    throw noQuorum(`no quorum (${availabilityOf(core).counts}), so ${UNCHANGED}`);
   // The silent server may be the only one that still has a hold, and so shows that the others aren't new.
   if (assumeNew && isAnySilent) throw noQuorum(`${UNCHANGED}, because every backend must reply`);
   if (blank.length === replying.length && isAnySilent && !force)
