@@ -9,7 +9,7 @@ import { createVirtualTime, faulty } from "../dist/testing/index.js";
 const ONE_WAY_MS = 0.5;
 const LIMIT = { limitMs: 600_000 };
 
-const WAITS = { "a try": 0, "`waitMs: 500`": 500, "the default wait": undefined };
+const WAITS = { "`tryWithLock`": 0, "`waitMs: 500`": 500, "the default wait": undefined };
 const SITUATIONS = {
   "The key is free": {},
   "The key is held": { isHeld: true },

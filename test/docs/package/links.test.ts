@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, test } from "vitest";
-import { docsPages, root } from "./installed.js";
+import { docsPages, packedFiles, root } from "./installed.js";
 
 const pages = ["README.md", "CONTRIBUTING.md", "SECURITY.md", "CHANGELOG.md", "SKILL.md", ...docsPages()];
 
@@ -17,13 +17,16 @@ function anchorsOf(path: string): readonly string[] {
   );
 }
 
-test.each(pages)("%s has no dead link", (page) => {
+/** Without the links to other sites. */
+function linksOf(page: string): readonly string[] {
   const text = readFileSync(join(root, page), "utf8").replaceAll(/^```[\s\S]*?^```$/gm, "");
-  const links = [...text.matchAll(/\]\(([^)\s]+)\)|^\[[^\]]+\]: (\S+)$/gm)].map(
-    ([, inline, reference]) => inline ?? reference ?? "",
-  );
-  const dead = links.filter((link) => {
-    if (/^[a-z]+:/.test(link)) return false;
+  return [...text.matchAll(/\]\(([^)\s]+)\)|^\[[^\]]+\]: (\S+)$/gm)]
+    .map(([, inline, reference]) => inline ?? reference ?? "")
+    .filter((link) => !/^[a-z]+:/.test(link));
+}
+
+test.each(pages)("%s has no dead link", (page) => {
+  const dead = linksOf(page).filter((link) => {
     const [file = "", anchor] = link.split("#");
     const path = file === "" ? join(root, page) : join(root, dirname(page), file);
     // The simulator reads its scenario from the anchor.
@@ -31,6 +34,23 @@ test.each(pages)("%s has no dead link", (page) => {
     return !existsSync(path) || (isHeading && !anchorsOf(path).includes(anchor));
   });
   expect(dead).toEqual([]);
+});
+
+test("the guides in the package only link to files in the package", async () => {
+  // These point to the repository for the design and the evidence, which nobody needs in order to use locks.
+  const overviews = ["README.md", "docs/README.md", "docs/index.md", "docs/locking/comparison.md"];
+  const packed = await packedFiles();
+  const guides = packed.filter((file) => file.endsWith(".md") && !overviews.includes(file));
+  expect(guides).toContain("docs/locking/guarantees.md");
+
+  const missing = guides.flatMap((page) =>
+    linksOf(page)
+      .map((link) => link.replace(/#.*/, ""))
+      // The dashboard's screenshot is left out to keep the package small.
+      .filter((file) => file !== "" && !file.endsWith(".png") && !packed.includes(join(dirname(page), file)))
+      .map((file) => `${page}: ${file}`),
+  );
+  expect(missing).toEqual([]);
 });
 
 test.each(pages)("%s names code that is in the file behind its link", (page) => {

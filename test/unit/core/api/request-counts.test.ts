@@ -1,5 +1,5 @@
 /**
- * The cost model of docs/internals/scaling.md: how many requests an operation sends, counted at every
+ * The cost model of docs/operating/scaling.md: how many requests an operation sends, counted at every
  * backend.
  */
 import { describe, expect, test } from "vitest";
