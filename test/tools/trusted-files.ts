@@ -36,7 +36,7 @@ export const CORE: readonly { readonly files: Files; readonly duty: string }[] =
   },
   {
     files: { "core/options": "list locker limits keys" },
-    duty: "Derive the quorum, the clock bounds and the quarantine. Never give two lists the same id.",
+    duty: "Derive the quorum, the clock bounds and the quarantine. Never give two memberships the same id.",
   },
   {
     files: {
@@ -51,7 +51,7 @@ export const CORE: readonly { readonly files: Files; readonly duty: string }[] =
       "core/locker/query": "query",
       "core/store": "retirement",
     },
-    duty: "Stop at another stamp or a duplicate server. Read all servers before stamping any.",
+    duty: "Stop at another membership or a duplicate server. Read all servers before setting any up.",
   },
   {
     files: {
@@ -129,7 +129,7 @@ export const FEATURES: readonly { readonly name: string; readonly files: Files; 
       "operator/cli/commands": "change-servers",
       "backends/redis": "snapshot",
     },
-    duty: "Leave the old list no quorum, outlast its leases, and find every long lock that the change could free.",
+    duty: "Leave the old membership no quorum, outlast its leases, and find every long lock that the change could free.",
   },
   {
     name: "`init` and repairs",
