@@ -54,9 +54,9 @@ test("without a quorum, it shows the last known holder, and what to do after a r
   expect(filtered).toMatch(/report.*>unknown<.*web-1 on /);
 
   await Promise.all(servers.slice(1).map((server) => server.restart("lost")));
-  await pageWith(url, "What to do:</b> take any lock, or run quorum-lock check");
+  await pageWith(url, "What to do:</b> run quorum-lock check");
   await cli(["check", "--backend", urls.join()]).exited;
-  await pageWith(url, "it resumes voting automatically");
+  await pageWith(url, "it then grants locks again automatically");
 });
 
 test("Ctrl-C stops it quietly", async ({ cli, folder }) => {
@@ -69,7 +69,7 @@ test("Ctrl-C stops it quietly", async ({ cli, folder }) => {
 test("the demo shows held locks, and takes no port that is in use", async ({ cli }) => {
   const { url } = await startDashboard(cli, ["--demo"]);
 
-  const page = await pageWith(url, "3 of 3 voting");
+  const page = await pageWith(url, "3 of 3 ready");
   expect(page).toMatch(/\d locks/);
 
   const second = cli(["dashboard", "--backend", "memory:", "--port", url.port]);

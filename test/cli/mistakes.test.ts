@@ -149,7 +149,7 @@ const ON_REDIS: readonly Mistake[] = [
     name: "a server of a Redis Cluster",
     args: ["--cluster-enabled", "yes"],
     make: async ({ url }, started) => ({ url: `${url}/1`, correct: (await started("redis-7")).url }),
-    says: /it belongs to a Redis Cluster .*\. Make redis\+cluster:\/\/HOST .* the only backend.*\?durable=true/,
+    says: /it belongs to a Redis Cluster .*\. Use independent servers instead\. .*docs\/backends\/redis\.md/,
   },
   {
     name: "a Sentinel or a proxy, which know no scripts",
@@ -334,7 +334,7 @@ const MISTAKES: Readonly<Partial<Record<ServerName, readonly Mistake[]>>> = {
       name: "a full quota",
       args: ["--quota-backend-bytes", "20000"],
       make: async (_, started) => ({ correct: (await started("etcd-3.5")).url }),
-      says: /database space exceeded\)\)\. Compact, defragment, then `etcdctl alarm disarm`/,
+      says: /database space exceeded\)\)\. Compact and defragment it, and then run `etcdctl alarm disarm`/,
     },
     {
       name: "a server that wants TLS",

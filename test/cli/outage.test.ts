@@ -36,7 +36,7 @@ await describeWithServer("redis-7", "with backends down", (server) => {
     for (const command of OPERATOR_COMMANDS) others.push(await finish(cli, command));
 
     expect(skipped).toMatchObject({ code: 0, stderr: "" });
-    const warning = /^quorum-lock: warning \(2 of 3 voting, 2 needed\): c failed .*ECONNREFUSED.*\n$/;
+    const warning = /^quorum-lock: warning \(2 of 3 ready, 2 needed\): c failed .*ECONNREFUSED.*\n$/;
     expect(others).toEqual(
       OPERATOR_COMMANDS.map((command) => ({ command, code: 0, stderr: expect.stringMatching(warning) })),
     );
@@ -54,7 +54,7 @@ await describeWithServer("redis-7", "with backends down", (server) => {
     for (const { command, code, stderr } of results) {
       const lastLine = stderr.trimEnd().split("\n").at(-1);
       expect(code, `${command}: ${stderr}`).toBe(69);
-      expect(lastLine, command).toMatch(/no quorum \([01] of 3 voting, 2 needed\)|no quorum for lock/);
+      expect(lastLine, command).toMatch(/no quorum \([01] of 3 ready, 2 needed\)|no quorum for lock/);
       for (const name of ["b", "c"]) expect(stderr, command).toContain(`quorum-lock: ${name}: `);
     }
   });

@@ -47,12 +47,12 @@ await describeWithServer("redis-7", "inspect and list", (server) => {
       }),
     );
     expect(texts[0]).toMatch(
-      /^orphaned is an orphan: owner \S+ has it on only 1 of 3 backends \(2 needed\)\. It is left over from a crashed process, a failed attempt or a minimum hold, and expires in \S+s a free b orphaned, owner .* c free/,
+      /^orphaned is a leftover lock: owner \S+ has it on only 1 of 3 backends \(2 needed\)\. It comes from a crashed process, a failed attempt or a minimum hold, and expires in \S+s a free b leftover, owner .* c free/,
     );
     expect(texts[1]).toMatch(
-      /^torn is contended: the votes are split, and no owner has the 2 needed; .* a contended,/,
+      /^torn is contended: the backends are split between owners, and none has the 2 needed; .* a contended,/,
     );
-    expect(texts[2]).toMatch(/^haunted is held by .* on 2 of 3 .* c orphaned, owner /);
+    expect(texts[2]).toMatch(/^haunted is held by .* on 2 of 3 .* c leftover, owner /);
     expect(texts[3]).toMatch(/^never is free: not used recently/);
   });
 
@@ -75,7 +75,7 @@ await describeWithServer("redis-7", "inspect and list", (server) => {
     const owner = expect.stringMatching(/^owner [0-9a-f]{8}$/);
     expect(rows).toEqual([
       ["KEY", "STATUS", "HOLDER", "AGE", "EXPIRES", "WAITING", "BACKENDS", "TOKEN"],
-      ["list:orphan", "orphan", owner, "-", time, "-", "1 of 3", "-"],
+      ["list:orphan", "leftover", owner, "-", time, "-", "1 of 3", "-"],
       ["list:held", "held", expect.stringMatching(/^\S+:\d+$/), time, time, "-", "3 of 3", token],
       [String.raw`$'list:with space\x1b\x5b31m'`, "held", owner, "-", time, "-", "2 of 3", "-"],
     ]);

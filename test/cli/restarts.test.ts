@@ -21,7 +21,7 @@ await describeWithServer("redis-7", "servers that have just started", (server) =
     expect([await before.exited, oneLine(before.stdout())]).toEqual([
       1,
       expect.stringMatching(
-        /all backends are blank, and may have lost locks.*run quorum-lock init.*never after a restart.*take any lock/,
+        /the backends have no lock data, and may have lost locks.*run quorum-lock init.*never after a restart.*after the next lock request/,
       ),
     ]);
 
@@ -39,7 +39,7 @@ await describeWithServer("redis-7", "servers that have just started", (server) =
     const during = cli(["check", ...backends]);
     expect([await during.exited, oneLine(during.stdout())]).toEqual([
       1,
-      expect.stringContaining("0 of 3 voting"),
+      expect.stringContaining("0 of 3 ready"),
     ]);
   });
 
@@ -69,7 +69,7 @@ await describeWithServer("redis-7", "servers that have just started", (server) =
 
       expect(await check()).toMatch(/wait \ds before you restart the next server/);
       await waitUntil({ what: "three votes", timeoutMs: 60_000 }, async () =>
-        (await check("--read-only")).includes("3 of 3 voting, 2 needed; the next server may restart now"),
+        (await check("--read-only")).includes("3 of 3 ready, 2 needed; the next server may restart now"),
       );
     },
   );

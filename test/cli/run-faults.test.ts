@@ -56,7 +56,8 @@ await describeWithServer("redis-7", "quorum-lock run under faults", (server) => 
     await untilAlive(beats, 1, run.stderr);
     await Promise.all(servers.slice(0, 2).map((each) => each.kill()));
     expect(await run.exited).toBe(0);
-    for (const { port } of servers.slice(0, 2)) expect(run.stderr()).toContain(`${port} is not voting`);
+    for (const { port } of servers.slice(0, 2))
+      expect(run.stderr()).toContain(`${port} is not granting locks`);
     const all = beatsIn(beats).map(({ ms }) => ms);
     expect(Math.max(...all) - Math.min(...all)).toBeGreaterThan(6_000);
   });

@@ -37,7 +37,7 @@ await describeWithServer("redis-7", "quorum-lock run that is refused", (server) 
     expect(run.stderr()).toMatch(/Check the username and password\n$/);
   });
 
-  test.concurrent("shows both lists and the remedy, as check does", async ({ cli, redises }) => {
+  test.concurrent("shows the difference and the remedy, as check does", async ({ cli, redises }) => {
     const servers = await redises(3, { server });
     await initServers(servers);
     const one = backendsOf(servers.slice(0, 1));
@@ -48,9 +48,9 @@ await describeWithServer("redis-7", "quorum-lock run that is refused", (server) 
     const line = await refusal(cli(["run", ...one, "--key", "k", "--", "echo", "ran"]), 64);
     for (const text of [line, check.stdout().replace(/\s+/g, " ")]) {
       expect(text).toContain(
-        `stamped for [${addresses.toSorted().join(", ")}], but this client lists [${addresses[0]}]`,
+        `it also expects ${addresses.slice(1).toSorted().join(" and ")}, which this client lacks`,
       );
-      expect(text).toMatch(/If this client's list is wrong, correct it.*run quorum-lock change-servers/);
+      expect(text).toMatch(/Correct this client's configuration, or see \S+\/runbook\.md/);
     }
   });
 
@@ -65,7 +65,7 @@ await describeWithServer("redis-7", "quorum-lock run that is refused", (server) 
       const backends = tunnels.flatMap(({ port }) => ["--backend", `redis://127.0.0.1:${port}`]);
       const run = (...more: readonly string[]): RunningCli =>
         cli(["run", ...backends, ...more, "--key", "k", "--", "true"]);
-      const [, listId = ""] = /set listId to "(\w+)"/.exec(await refusal(run(), 64)) ?? [];
+      const [, listId = ""] = /\(listId "(\w+)"\)/.exec(await refusal(run(), 64)) ?? [];
       expect(await run("--list-id", listId).exited).toBe(0);
     } finally {
       await Promise.all(tunnels.map((each) => each.close()));

@@ -84,6 +84,6 @@ test("only advises a longer --ttl for a long --kill-grace if that would help", (
 
   expect(times(10_000, 15_000)).toThrow("Use a longer --ttl or");
   expect(times(30_000, 15_000)).not.toThrow();
-  expect(times(10_000, 25_000)).toThrow("which quorum-lock change-servers must set first");
+  expect(times(10_000, 25_000)).toThrow(/\. Use a shorter --kill-grace$/);
   expect(times(3_600_000, 25_000)).toThrow(/with --max-validity 30.*s; got/);
 });

@@ -21,7 +21,7 @@ await describeWithServer("redis-7", "the command line in a terminal", (server) =
       await terminal.shows(/This does not stop the holder: (.*\n)+Force-release it\? \[y\/N\] $/);
       terminal.type(answer);
       expect(await terminal.exited).toBe(1);
-      expect(terminal.text()).toMatch(/not confirmed, nothing was changed; answer y, or add --yes\n/);
+      expect(terminal.text()).toMatch(/nothing was changed\. To confirm, answer y or add --yes\n/);
       expect(await stored("asked")).toBe(1);
     }
     const terminal = cliInTerminal(["release", "asked", "--force", ...backends]);

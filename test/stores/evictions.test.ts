@@ -45,7 +45,7 @@ const CACHES: readonly Cache[] = [
 ];
 
 /** The choice that breaks the cache comes last, and each has its price. */
-const CHOICES = /\(1\) move .*SQL database.*\(2\) .*noeviction.*-M.*rejects writes/;
+const CHOICES = /move .*SQL database.*If you can't, .*noeviction.*-M.*rejects writes/;
 const NAMED = /evicted keys.*Move the locks to a server that isn't a cache, or run quorum-lock check/;
 
 const resultOf = (locker: Locker): Promise<string> =>

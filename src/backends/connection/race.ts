@@ -173,7 +173,7 @@ export class Race<Client> {
 
   #cancel(dial: Dial): void {
     this.#pending.delete(dial);
-    dial.link.close(new Error("the dial was cancelled"));
+    dial.link.close(new Error("the connection attempt was cancelled"));
   }
 
   #end(outcome: RaceOutcome<Client>): void {

@@ -1,6 +1,7 @@
 /** The first step of `change-servers.ts`: reads the servers, and plans the change or refuses it. */
 import { formatList, formatValue } from "../errors/format.js";
 import { InvalidOptionError, SameBackendError, type BackendError } from "../errors/errors.js";
+import { RUNBOOK } from "../errors/remedies.js";
 import { optionNames, rejectUnknownOptions } from "../errors/validate.js";
 import type { WithSystem, WithSettings, WithReporter, WithLifecycle } from "../locker/parts.js";
 import type { WithServers } from "../locker/servers/servers.js";
@@ -34,8 +35,8 @@ type Parts = WithSystem & WithSettings & WithReporter & WithLifecycle & WithServ
 /** Options for `locker.admin.changeServers`. */
 export interface ChangeServersOptions {
   /**
-   * The old servers that the new list lacks. You may leave out dead ones, as long as they are too few for a
-   * quorum of the old list.
+   * The old servers that are no longer among the backends. You may leave out dead ones, as long as they are
+   * too few for a quorum of the old servers.
    */
   readonly remove?: readonly Backend[] | undefined;
   /**
@@ -45,8 +46,8 @@ export interface ChangeServersOptions {
    */
   readonly othersAreStopped?: boolean | undefined;
   /**
-   * Goes ahead although that may free long locks: those in {@link ServerChange.longLocks}, or any that can't
-   * be listed. Default false.
+   * Goes ahead although that may free locks that are detached or have a TTL above `maxValidityMs`: those in
+   * {@link ServerChange.longLocks}, or any that can't be listed. Default false.
    */
   readonly force?: boolean | undefined;
   /**
@@ -60,7 +61,7 @@ export interface ChangeServersOptions {
   readonly onProgress?: ((progress: ChangeProgress) => void) | undefined;
 }
 
-/** A list of servers, as their stamps show it. */
+/** The backends and settings that a server is set up for. */
 export interface ServerList {
   /** The `listId` with which a client may know these servers by other addresses. */
   readonly id: string;
@@ -72,19 +73,25 @@ export interface ServerList {
 
 /** What `changeServers` does, or would do. */
 export interface ServerChange {
-  /** The lists that the servers were stamped for. There are several after a mistake or an interruption. */
+  /**
+   * The configurations that the servers were set up for. There are several after a mistake or an
+   * interruption.
+   */
   readonly from: readonly ServerList[];
   /** This locker's list. Clients need the same addresses, or its id as their `listId`. */
   readonly to: ServerList;
   /** True if an earlier version of quorum-lock has used the servers. Its job records no longer count. */
   readonly isUpgrade: boolean;
-  /** False if the servers have the new stamp already. */
+  /** False if the servers are already set up for the new backends and settings. */
   readonly isNeeded: boolean;
   /** Roughly for how long no lock is granted, in milliseconds. */
   readonly pauseMs: number;
   /** The names of the backends that must write a snapshot during the pause, which adds to `pauseMs`. */
   readonly snapshotting: readonly string[];
-  /** The detached and long locks that would outlast the pause, and so may be freed early. */
+  /**
+   * The locks that would outlast the pause, and so may be freed early. Each is detached, or has a TTL above
+   * `maxValidityMs`.
+   */
   readonly longLocks: readonly LongLock[];
   /** True if there may be more of those, because too many old servers can't list their keys. */
   readonly mayHideLongLocks: boolean;
@@ -92,7 +99,7 @@ export interface ServerChange {
 
 /**
  * - "waiting": the old leases may be valid for longer than the new quarantine lasts.
- * - "saving": a server is replacing its snapshot, so that a restart can't bring back the old stamp.
+ * - "saving": a server is replacing its snapshot, so that a restart can't bring back the old configuration.
  * - "unsaved": a server can't do that, and the change goes on regardless.
  */
 export type ChangeProgress =
@@ -214,9 +221,9 @@ function rejectStampless(backends: readonly Backend[]): void {
   const { name } = backends.find(({ capabilities }) => capabilities.decidesAlone === true) ?? {};
   if (name === undefined) return;
   const message =
-    `nothing was changed: ${name} can't store a stamp, so it can't refuse clients. Stop all clients, wait ` +
-    "until their locks have expired, and start them with the new list or settings";
-  throw new InvalidOptionError("backends", "servers that store a stamp", name, message);
+    `nothing was changed: ${name} can't store its configuration, so it can't refuse clients. Stop all clients, wait ` +
+    "until their locks have expired, and start them with the new backends or settings";
+  throw new InvalidOptionError("backends", "servers that can store their configuration", name, message);
 }
 
 /** Throws if the change isn't safe. @internal */
@@ -264,12 +271,9 @@ const IF_RENAMED =
   "Use rename (--rename) only for the very same servers, under addresses that your application will use, and " +
   "never for a copy or through a tunnel";
 const IF_STOPPED =
-  "If the old servers are switched off permanently, confirm that with othersAreStopped (--others-are-stopped)";
+  "If the old servers are switched off permanently, pass othersAreStopped (--others-are-stopped) instead";
 /** With `remove`, the command would retire the other deployment's servers. */
-const IF_FOREIGN =
-  "If they belong to another application or environment, never remove them. Give this one its own prefix if " +
-  "they share a server. If you only have a copy of their data, and no client of yours uses them, confirm with " +
-  "othersAreStopped too, which leaves them alone";
+const IF_FOREIGN = `If they belong to another application or environment, never remove them. For that case, and for servers that are switched off, see ${RUNBOOK}`;
 
 /** Throws unless the change is safe. */
 function checkVerdict(
@@ -301,17 +305,16 @@ function checkVerdict(
       throw silent.find(({ isRemoved }) => !isRemoved)?.fault as BackendError;
     case "same-id": {
       const why =
-        `clients that list ${formatList(verdict.old.servers)} have the list id ${formatValue(next.id)} too, and ` +
-        "would go on locking. Give the new list another listId (--list-id), or none. If the servers are the " +
-        "same, you may list them by those names instead";
+        `clients that are configured with ${formatList(verdict.old.servers)} have the listId ${formatValue(next.id)} too, and ` +
+        `would go on locking. Choose another listId (--list-id) for the new backends, or see ${RUNBOOK}`;
       throw invalid("listId", "a new id", next.id, why);
     }
     case "old-list-unknown": {
       const blank = servers.filter((each) => each.isRemoved && each.hasReplied && each.stamp === undefined);
-      const hints = blank.map(({ address }) => `; ${address} has no stamp, so check its prefix or table`);
+      const hints = blank.map(({ address }) => `; ${address} has no lock data, so check its prefix or table`);
       throw tooFewRemoved(
-        `no stamp shows that the old list would lose its quorum${hints.join("")}`,
-        "Name the old servers with remove (--remove), and make sure that they respond",
+        `clients might still lock on the old servers${hints.join("")}`,
+        "Name each old server with remove (--remove), and make sure that it responds",
         IF_STOPPED,
       );
     }
@@ -320,10 +323,10 @@ function checkVerdict(
       const stamped = servers
         .filter(({ stamp }) => stamp?.id === old.id)
         .map(({ endpoint }) => endpoint.backend.name);
-      const which = isForwarding(old) ? "that has replaced" : "on";
-      const why = `the list ${which} ${formatList(stamped)} (${old.servers.join(", ")}) would keep a quorum of servers that weren't reached`;
+      const which = isForwarding(old) ? "that replaced" : "known to";
+      const why = `clients might still lock on the servers ${which} ${formatList(stamped)} (${old.servers.join(", ")}), because too few of them were reached`;
       const onCopies = isForwarding(old) ? [] : adviceOnCopies(old, servers);
-      throw tooFewRemoved(why, IF_YOURS, ...onCopies, IF_STOPPED, IF_FOREIGN);
+      throw tooFewRemoved(why, IF_YOURS, ...onCopies, IF_FOREIGN);
     }
     default:
       return unreachable(verdict);

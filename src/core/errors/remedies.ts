@@ -29,7 +29,7 @@ export function appendToUrl(parameter: string): string {
 }
 
 /** How long that takes depends on `maxValidityMs`. */
-export const ONE_AT_A_TIME = "one at a time, each once the previous one votes again";
+export const ONE_AT_A_TIME = "one at a time, each once the previous one is ready again";
 
 /** For a server that is running out of space. */
 export const RESTART_FOR_CLOCK: string = `it only reads the time of day when it starts, so restart it once its host's clock is right; restart different backends ${ONE_AT_A_TIME}`;
@@ -82,6 +82,9 @@ export const ASSUME_NEW: string = `If no job has run on other servers before, yo
 /** For a new client that finds only blank servers, while others are silent. */
 export const START_MISSING: string = `start the missing backends, even if they are empty. If you can't, see ${DOCS}/operating/restarts.md`;
 
+/** Has the less common causes and remedies of a mismatch, and of a refused change of servers. */
+export const RUNBOOK: string = `${DOCS}/operating/runbook.md`;
+
 export const FULL_REJECTS_WRITES = "a full server then rejects writes, including your application's";
 
 const MOVE_LOCKS =
@@ -92,7 +95,7 @@ const DISABLE_EVICTIONS = `set maxmemory-policy to noeviction, or -M on memcache
  * For a server that evicts keys. That is usually the application's cache, so turning eviction off comes
  * second.
  */
-export const STOP_EVICTIONS: string = `in order of preference: (1) ${MOVE_LOCKS}; (2) ${DISABLE_EVICTIONS}`;
+export const STOP_EVICTIONS: string = `${MOVE_LOCKS}. If you can't, ${DISABLE_EVICTIONS}`;
 /** The short form of {@link STOP_EVICTIONS}, for errors and warnings. */
 export const LEAVE_CACHE =
   "move the locks to a server that isn't a cache, or run quorum-lock check for other choices";
@@ -101,7 +104,7 @@ export const COMPACTION_PRICE =
   "compaction deletes the old revisions of every application's keys, and a member serves no requests while it defragments";
 
 /** etcd rejects writes until its space alarm is disarmed. */
-export const ALARM_OFF: string = `compact, defragment, then \`etcdctl alarm disarm\`; set --auto-compaction-retention (${COMPACTION_PRICE})`;
+export const ALARM_OFF: string = `compact and defragment it, and then run \`etcdctl alarm disarm\`. To keep it from filling up again, set --auto-compaction-retention (${COMPACTION_PRICE})`;
 
 export const CHECK_SLOWNESS = "check whether the backends are slow, or this process was stalled";
 export const CHECK_DNS = "check this host's name servers";

@@ -101,7 +101,7 @@ export class Scope {
     if (key === undefined) return result;
     const message =
       `the callback of ${formatKey(key)} returned before a reentrant call that shares its lock, so the two did not exclude ` +
-      "each other. Await that call, or remove its reentrant option so that it waits for its turn";
+      "each other. Await that call, or remove its reentrant option so that it waits for the lock";
     this.#engine.reporter.warnOnce({ code: "UNAWAITED_WORK", message, key });
     return result;
   }

@@ -21,7 +21,7 @@ export async function confirm(command: string, args: Arguments, question: string
   const answer = await line();
   if (answer === undefined) writeStderr("\n");
   if (!/^y(es)?$/i.test(answer?.trim() ?? "")) {
-    throw new CommandLineError(EXIT.problem, "not confirmed, nothing was changed; answer y, or add --yes");
+    throw new CommandLineError(EXIT.problem, "nothing was changed. To confirm, answer y or add --yes");
   }
 }
 

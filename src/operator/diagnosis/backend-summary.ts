@@ -17,7 +17,7 @@ const VOTING_TOPICS: ReadonlySet<CheckFinding["topic"]> = new Set([
 const STATUSES: Readonly<Record<BackendClass, Status>> = {
   voting: { text: "healthy", tone: "good" },
   quarantined: { text: "quarantined", tone: "doubtful" },
-  blank: { text: "not in service", tone: "neutral" },
+  blank: { text: "no lock data", tone: "neutral" },
   refused: { text: "unusable", tone: "bad" },
   unreachable: { text: "unreachable", tone: "bad" },
   duplicate: { text: "duplicate", tone: "bad" },

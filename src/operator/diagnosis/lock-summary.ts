@@ -44,7 +44,8 @@ const JOBS: Readonly<Record<JobState, Status>> = {
 };
 const NONE = "-";
 
-export const NEW = "never used, or lost its data (check that your clients use the same address)";
+export const NEW =
+  "no lock data: it was never used, or has lost its data (check that your clients use the same address)";
 
 export async function findLocks(locker: Locker, options: ListOptions): Promise<FoundLocks> {
   const listing = locker.admin.list(options);
@@ -63,7 +64,7 @@ export async function findLocks(locker: Locker, options: ListOptions): Promise<F
 }
 
 export function lockStatus({ state }: KeyReport): Status {
-  return { text: state, tone: STATES[state].tone };
+  return { text: state === "orphan" ? "leftover" : state, tone: STATES[state].tone };
 }
 
 /** Under a minimum hold, the state of the job says more than that of the lock. */
@@ -140,9 +141,9 @@ export function coverageText({
 }
 
 const OUTCOMES = {
-  quarantined: "quarantined, may have lost locks",
+  quarantined: "it is quarantined, and may have lost locks",
   blank: NEW,
-  unfinished: "scan incomplete",
+  unfinished: "its scan did not finish",
   listed: "",
 };
 

@@ -9,7 +9,7 @@ const MISMATCH = "BACKEND_METADATA_MISMATCH";
 
 export const metadataCases: readonly ConformanceCase[] = [
   ...casesOnStage([], {
-    async "a client with another list or other settings is rejected, even for a peek, and nothing is granted"(
+    async "a client with other backends or other settings is rejected, even for a peek, and nothing is granted"(
       stage,
       context,
     ) {
@@ -63,7 +63,7 @@ export const metadataCases: readonly ConformanceCase[] = [
       checkSame("the status during a quarantine", (await session.peekAtKeys([key])).kind, "quarantined");
       await putInService(context, session);
     },
-    async "a new stamp takes effect in every open session, and keeps the locks"(stage, context) {
+    async "a change of servers takes effect in every open session, and keeps the locks"(stage, context) {
       const token = await stage.grant(ALICE);
       const deployment = { ...context.deployment, list: LARGEST_LIST };
       const other = await context.open(deployment);
@@ -72,18 +72,18 @@ export const metadataCases: readonly ConformanceCase[] = [
       checkSame("the status", [kind, identity.stamp], ["quarantined", stampOf(listOf(deployment))]);
       await checkRejects("the old holder's extend", MISMATCH, stage.extend(ALICE, { token }));
       await checkRejects(
-        "an acquire of the old list",
+        "an acquire with the old backends",
         MISMATCH,
         stageWith(context, stage.session).acquire(BOB),
       );
 
       await stamp(context, stage.session, { skipsQuarantine: true });
-      await checkRejects("a request of the other list", MISMATCH, other.status());
+      await checkRejects("a request with the other backends", MISMATCH, other.status());
       await stage.shows({ owner: ALICE });
     },
   }),
   ...casesOf(["restart-lost"], {
-    async "a blank backend votes for nobody, and its first reader doesn't determine its list"(context) {
+    async "a backend without lock data grants nothing, and its first reader doesn't set it up"(context) {
       const { maxValidityMs } = context.deployment;
       const { session: foreign } = await blankBackend(context, { maxValidityMs: maxValidityMs + 1 });
       const stage = stageWith(context, await context.open());
@@ -93,14 +93,14 @@ export const metadataCases: readonly ConformanceCase[] = [
       await putInService(context, stage.session);
       await checkRejects("a request for the status", MISMATCH, foreign.status());
     },
-    async "a peek reports an empty backend as blank, and writes nothing"(context) {
+    async "a peek reports that an empty backend has no lock data, and writes nothing"(context) {
       await context.restart?.lost?.();
       const session = await context.open();
       const key = context.freshKey();
       for (let peeks = 0; peeks < 2; peeks++) {
         const { kind, identity } = await answer(context, () => session.peek());
         checkSame("the peek", [kind, identity], ["blank", undefined]);
-        checkSame("the stamp", (await session.readStamp({ readOnly: true })).stamp, undefined);
+        checkSame("the stored configuration", (await session.readStamp({ readOnly: true })).stamp, undefined);
         const { lock, counter } = await session.inspect(key);
         checkSame("the record", { lock, counter }, { lock: undefined, counter: 0n });
         await session.checkHealth();

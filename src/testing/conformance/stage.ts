@@ -126,7 +126,7 @@ export function stageWith(
 export async function putInService(context: ConformanceContext, session: BackendSession): Promise<void> {
   const { kind } = await answer(context, () => session.status());
   if (kind !== "in-service") await stamp(context, session, { skipsQuarantine: true });
-  checkSame("the status of a backend that was put into service", (await session.status()).kind, "in-service");
+  checkSame("the status of a backend that has been set up", (await session.status()).kind, "in-service");
 }
 
 /** Replaces any stamp with that of the context's list. A session with other settings passes its own. */
@@ -141,10 +141,7 @@ export async function stamp(
     stamp: stampOf(listOf(deployment)),
     skipsQuarantine,
   };
-  check(
-    (await session.writeStamp(write)) !== undefined,
-    "a stamp for the current incarnation must be written",
-  );
+  check((await session.writeStamp(write)) !== undefined, "setting up the current incarnation must succeed");
 }
 
 const MAX_RECONNECT_MS = 10_000;

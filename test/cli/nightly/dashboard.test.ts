@@ -239,7 +239,7 @@ await describeWithServer("chromium", "the dashboard", () => {
     const { dashboard } = await deploy(cli, servers);
     const findingsOf = (page: Page): Promise<string[]> => page.locator("#backends .note").allInnerTexts();
     const before = await open(dashboard.url);
-    await shows(before.page, "3 of 3 voting");
+    await shows(before.page, "3 of 3 ready");
     const usual = await findingsOf(before.page);
 
     // This dashboard's connection opens slowly, because the server stalls for a while.

@@ -116,7 +116,7 @@ describe("noop:", () => {
       "true",
     ]);
     expect(await run.exited).toBe(64);
-    expect(run.lines().at(-1)).toMatch(/the only backend in the list: noop grants every request/);
+    expect(run.lines().at(-1)).toMatch(/the only backend: noop grants every request/);
   });
 });
 

@@ -44,8 +44,8 @@ await describeWithAllServers(["redis-7"], "the readiness endpoint", () => {
     await eventually("ready again", async () => (await probe()) === "200 ready");
     expect(locker.status().backends.map(({ state }) => state)).toEqual(["voting", "faulty", "voting"]);
     expect(warnings).toEqual([
-      expect.stringContaining(`${full.port} is not voting: it is out of memory`),
-      expect.stringContaining(`${dead.port} is not voting`),
+      expect.stringContaining(`${full.port} is not granting locks: it is out of memory`),
+      expect.stringContaining(`${dead.port} is not granting locks`),
       expect.stringContaining("locking has stopped"),
     ]);
   });

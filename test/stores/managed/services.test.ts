@@ -54,7 +54,7 @@ for (const profile of PROFILES) {
         await sleep?.();
         const check = await run(process.execPath, [MAIN, "check"], { env: { ...process.env, ...env } });
         expect(check.stdout).toMatch(hidesSettings ? /, not fully checked/ : /, healthy/);
-        expect(check.stdout).toContain("voting");
+        expect(check.stdout).toMatch(/\bready\b/);
       });
 
       if (changesServers === false) return;

@@ -43,7 +43,7 @@ describe("noop()", () => {
       [noop({ name: "a" }), noop({ name: "b" })],
     ]) {
       expect(() => createLocker({ backends })).toThrow(InvalidOptionError);
-      expect(() => createLocker({ backends })).toThrow(/grants every request.*vote for two holders/);
+      expect(() => createLocker({ backends })).toThrow(/grants every request.*give a lock two holders/);
     }
   });
 

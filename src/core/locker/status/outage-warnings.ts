@@ -26,7 +26,7 @@ export function warnOfOutages(core: Parts): void {
     if (error.code === "BACKEND_METADATA_MISMATCH") return;
     // A server that is full may then crash, or the other way round, and each needs its own warning.
     const cause = needsOperator(error.code) ? error.code : "";
-    warn(backend, `is not voting: ${withRemedy(messageWithoutBackend(error), [error])}`, cause);
+    warn(backend, `is not granting locks: ${withRemedy(messageWithoutBackend(error), [error])}`, cause);
   });
   reporter.on("backendQuarantined", (event) => {
     // Evictions have a warning of their own.

@@ -88,6 +88,6 @@ function headline(report: CheckReport): string {
 
   const outage = outageText(report);
   if (outage !== undefined) return bad(`Summary: ${counts}. ${outage}`);
-  if (report.votes === 0 && problems === 0) return bold("Summary: no backend is in service yet.");
+  if (report.votes === 0 && problems === 0) return bold("Summary: no backend has any lock data yet.");
   return bold(`Summary: ${problems + warnings === 0 ? "no problems found" : counts}.`);
 }

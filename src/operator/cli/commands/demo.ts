@@ -69,8 +69,8 @@ async function holdWithThree({ ttlMs, backends, ada, write, say }: Stage): Promi
   await say(
     "A quorum lock in five steps",
     "The backends and the database are simulated in this process.",
-    `Five independent backends (${BACKENDS.join(", ")}) vote on the lock ${KEY}. ` +
-      `Any three votes grant it, for ${formatMs(ttlMs)} at a time. ` +
+    `Five independent backends (${BACKENDS.join(", ")}) decide who gets the lock ${KEY}. ` +
+      `Any three of them can grant it, for ${formatMs(ttlMs)} at a time. ` +
       "Ada and Ben both want to update the shoe inventory in a database.",
   );
 

@@ -14,8 +14,8 @@ import { stampedAddressLines } from "../output/stamped-addresses.js";
 import { print } from "../output/terminal.js";
 
 const RISK_OF_FORCING =
-  "Backends that don't respond can't refuse a wrong list. Continue only if this is your clients' list and " +
-  "these are their settings, or two processes could hold the same lock. If a missing backend is durable " +
+  "Backends that don't respond can't refuse a wrong configuration. Continue only if your clients use " +
+  "exactly these backends and settings, or two processes could hold the same lock. If a missing backend is durable " +
   "and comes back empty, run quorum-lock check at once. Until then, a restart of the others makes all " +
   "servers look new, and they would skip their quarantine.";
 
@@ -25,7 +25,7 @@ const RISK_OF_ASSUMING =
   `${ONLY_IF_NEW}.`;
 
 const TOO_LATE =
-  "nothing was changed: these backends are in use already, and init never shortens a quarantine";
+  "nothing was changed: these backends are in use already. init only works before the first lock request, and never shortens a quarantine";
 
 export async function init(args: Arguments): Promise<number> {
   const [force, assumeNew] = [args.has("force"), args.has("assume-new")];
@@ -51,11 +51,11 @@ function reportLines(
   { deployment, backends }: ResolvedOptions,
 ): readonly string[] {
   const names = initialized.join(", ");
-  if (outcome === "initialized") return [`in service: ${names}`];
+  if (outcome === "initialized") return [`ready: ${names}`];
 
   const when = deployment.restartGuard === "off" ? "at once" : "after its quarantine";
   const stamped =
-    initialized.length === 0 ? [] : [`stamped: ${names}; each may have lost locks, so it votes ${when}`];
+    initialized.length === 0 ? [] : [`set up: ${names}; each may have lost locks, and is ready ${when}`];
   if (outcome === "assumed-new")
     return [...stamped, "jobs with a minimum hold can run as soon as any quarantine has ended"];
   if (stamped.length > 0) return stamped;

@@ -40,7 +40,7 @@ export async function quarantine(args: Arguments): Promise<number> {
     const votes = reports.filter(({ backend, state }) => backend !== name && state === "voting").length;
     const keepsQuorum = votes >= quorum;
     const effect =
-      `Without ${name}, ${votes} of ${size} backends are voting, ${quorum} needed: ` +
+      `Without ${name}, ${votes} of ${size} backends are ready, ${quorum} needed: ` +
       (keepsQuorum
         ? "locks are granted and renewed as usual."
         : "no lock can be granted during the quarantine, and held locks may be lost.");
@@ -52,7 +52,7 @@ export async function quarantine(args: Arguments): Promise<number> {
       : "No lock can be granted until then.";
     print(
       wrapped(
-        `${name} is quarantined for ${formatMs(remainingMs)}, and then resumes voting automatically. ${meanwhile}`,
+        `${name} is quarantined for ${formatMs(remainingMs)}, and then grants locks again automatically. ${meanwhile}`,
       ),
     );
     // The quarantine itself is no outage to warn of: the operator has asked for it.

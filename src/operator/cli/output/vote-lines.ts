@@ -8,7 +8,7 @@ const TEXTS: Readonly<Record<VoteReport["vote"], string>> = {
   denied: "denied",
   confirmed: "confirmed",
   quarantined: "quarantined",
-  blank: "blank",
+  blank: "no lock data",
   free: "has no lock",
   fault: "failed",
   "no-answer": "had not responded yet",

@@ -55,7 +55,7 @@ export function endingTimes(
   const remedy =
     killGraceMs <= maxGraceMs(maxValidityMs, bounds)
       ? "Use a longer --ttl or a shorter --kill-grace"
-      : "Use a shorter --kill-grace; a longer --ttl also needs a longer --max-validity, which quorum-lock change-servers must set first";
+      : "Use a shorter --kill-grace";
   const rule = `at most ${formatMs(limitMs)} with ${cause}; got ${formatMs(killGraceMs)}`;
   throw new CommandLineError(EXIT.usage, `option --kill-grace must be ${rule}. ${remedy}`);
 }

@@ -310,7 +310,7 @@ describe("a change", () => {
     await stage.session(3).writeStamp(copy);
 
     await expect(change(stage, staging)).rejects.toThrow(
-      /list on b4 .*never remove them.*copy.*othersAreStopped/,
+      /servers known to b4 .*never remove them.*runbook\.md/,
     );
     await change(stage, staging, { othersAreStopped: true, force: true });
     await stage.wait(production.locker.acquire("job", { waitMs: 0 }));
@@ -389,7 +389,7 @@ describe("a change is refused, and changes no stamp,", () => {
       const options = { remove: removed(stage, [0]) };
       await expectRefusal(stage, () => change(stage, stage.client({ of: [1] }), options), {
         ...TOO_FEW,
-        message: expect.stringContaining("b1 has no stamp, so check its prefix"),
+        message: expect.stringContaining("b1 has no lock data, so check its prefix"),
       });
     },
   );
@@ -435,7 +435,7 @@ describe("a change is refused, and changes no stamp,", () => {
     const lease = await frozenHolder(stage, stage.client({ of: second }));
 
     const back = stage.client({ of: first });
-    const refusal = { ...TOO_FEW, message: expect.stringMatching(/has replaced b1.*\(b4.*--remove/) };
+    const refusal = { ...TOO_FEW, message: expect.stringMatching(/that replaced b1.*\(b4.*--remove/) };
     await expectRefusal(stage, () => change(stage, back), refusal);
     await expectRefusal(stage, () => change(stage, back, { rename: true }), refusal);
     await change(stage, back, { remove: removed(stage, second) });

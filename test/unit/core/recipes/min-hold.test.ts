@@ -295,7 +295,10 @@ test.each([
   const { stage, locker, links, isHeldAt } = await setUp();
   for (const link of links) link.setDelay(delay);
   const error = await stage.error(locker.tryWithLock("k", { minHoldMs: 1_000 }, () => expect.fail("it ran")));
-  expect([error.code, error.message]).toEqual(["NO_QUORUM", expect.stringContaining("Use a longer hold")]);
+  expect([error.code, error.message]).toEqual([
+    "NO_QUORUM",
+    expect.stringContaining("Use a longer minimum hold"),
+  ]);
   expect(await isHeldAt(5_000)).toBe(false);
 });
 

@@ -5,7 +5,7 @@ import { memory } from "../../../../../src/backends/memory.js";
 import { startedStage, type ClientOptions } from "../stage.js";
 
 const DEFAULTS = { ttlMs: 10_000, maxValidityMs: 30_000 };
-const MOVE = "Move blocking work to a worker thread, a child process or quorum-lock run";
+const MOVE = "Move blocking work to a worker thread or a child process";
 
 /** Resolves to the call's error, if any. The callback blocks for each of `blocksMs` in turn. */
 async function block(options: ClientOptions, blocksMs: readonly number[], afterMs = 0) {
@@ -22,19 +22,17 @@ async function block(options: ClientOptions, blocksMs: readonly number[], afterM
 }
 
 test.each([
-  [200, 500, "ttlMs"],
-  [1_000, 1_000, "ttlMs"],
-  [10_000, 12_000, "ttlMs"],
-  [10_000, 20_000, "both ttlMs and maxValidityMs"],
-  [3_600_000, 45_000, "both ttlMs and maxValidityMs"],
-])("with a TTL of %i ms, a block of %i ms is reported, and raising %s helps", async (ttlMs, ms, limits) => {
+  [200, 500],
+  [1_000, 1_000],
+  [10_000, 12_000],
+])("with a TTL of %i ms, a block of %i ms is reported, and raising ttlMs helps", async (ttlMs, ms) => {
   const { error, warnings } = await block({ ttlMs }, [ms]);
   expect(error).toMatchObject({ code: "LEASE_LOST", returned: true, outage: undefined });
   expect(error?.blockedMs).toBeGreaterThanOrEqual(ms - 250);
   expect(error?.blockedMs).toBeLessThanOrEqual(ms + 1);
 
   const advice = new RegExp(
-    `event loop was blocked .* for at least \\d.*${MOVE}, or set ${limits} to at least (\\d+)`,
+    `event loop was blocked .* for at least \\d.*${MOVE}, or set ttlMs to at least (\\d+)`,
   );
   expect(error?.message).toMatch(/event loop was blocked .* for at least \d/);
   expect(warnings).toMatchObject([
@@ -43,9 +41,27 @@ test.each([
 
   // The worst moment for a block is just before a renewal.
   const neededMs = Number(advice.exec(warnings[0]?.message ?? "")?.[1]);
-  const raised = { ttlMs: neededMs, maxValidityMs: Math.max(neededMs, DEFAULTS.maxValidityMs) };
-  expect(await block(raised, [ms], 0.27 * neededMs)).toEqual({ error: undefined, warnings: [] });
+  expect(await block({ ttlMs: neededMs }, [ms], 0.27 * neededMs)).toEqual({ error: undefined, warnings: [] });
 });
+
+test.each([
+  [10_000, 20_000],
+  [3_600_000, 45_000],
+])(
+  "with a TTL of %i ms, a block of %i ms is reported, and is too long for any TTL to help",
+  async (ttlMs, ms) => {
+    const { error, warnings } = await block({ ttlMs }, [ms]);
+    expect(error).toMatchObject({ code: "LEASE_LOST", returned: true, outage: undefined });
+    expect(error?.blockedMs).toBeGreaterThanOrEqual(ms - 250);
+    expect(error?.blockedMs).toBeLessThanOrEqual(ms + 1);
+
+    const advice = new RegExp(`event loop was blocked .* for at least \\d.*${MOVE}$`);
+    expect(error?.message).toMatch(/event loop was blocked .* for at least \d/);
+    expect(warnings).toMatchObject([
+      { code: "EVENT_LOOP_BLOCKED", key: "k", message: expect.stringMatching(advice) },
+    ]);
+  },
+);
 
 test("blocks that the lease survives cause neither an error nor a warning", async () => {
   expect(await block({}, [3_000, 3_000, 3_000, 3_000])).toEqual({ error: undefined, warnings: [] });

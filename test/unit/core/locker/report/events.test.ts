@@ -251,18 +251,18 @@ describe("the logger", () => {
       await lock();
       const isVoting = locker.status().backends[0]?.state === "voting";
       // The line waits until the last fault is five seconds old.
-      if (seconds > 5 || !isVoting) expect(story().includes("backend b1 is voting again")).toBe(isVoting);
+      if (seconds > 5 || !isVoting) expect(story().includes("backend b1 is ready again")).toBe(isVoting);
     }
 
     expect(story()).toEqual([
       expect.stringMatching(/^backend b1 failed: connection refused; check that the server is running/),
       ...(losesData
         ? [
-            "backend b1 was blank, and has been stamped",
+            "backend b1 had no lock data, and has been set up",
             expect.stringMatching(/^backend b1 is quarantined for [\dms]+: .*restart/),
           ]
         : []),
-      "backend b1 is voting again",
+      "backend b1 is ready again",
     ]);
   });
 

@@ -249,7 +249,11 @@ test("a slow connection is explained after a second, and only one that fails is 
   );
   expect(heard).toEqual(warnings);
   await stage.time.advance(CONNECT_TIMEOUT_MS);
-  expect(heard).toEqual([...warnings, expect.stringContaining(`${third} is not voting`), `failed: ${third}`]);
+  expect(heard).toEqual([
+    ...warnings,
+    expect.stringContaining(`${third} is not granting locks`),
+    `failed: ${third}`,
+  ]);
 });
 
 test("a long wait doesn't blame servers that are only slow to reconnect", async () => {
