@@ -21,8 +21,9 @@ export interface MemoryGuard {
 }
 
 /**
- * Creates a guard for a resource in this process. **The guard itself stores the marks, so keep it for as long
- * as the resource exists,** and let all writers share it. It gives no protection across a restart.
+ * Creates a guard for a resource in this process. **The guard itself stores the highest tokens seen, so keep
+ * it for as long as the resource exists,** and let all writers share it. It gives no protection across a
+ * restart.
  *
  * @example
  * ```ts

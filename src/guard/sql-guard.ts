@@ -43,7 +43,7 @@ export interface SqlGuard<Tx> {
    */
   transaction<T>(lease: LeaseLike | MultiLeaseLike, callback: (tx: Tx) => T | PromiseLike<T>): Promise<T>;
   /**
-   * Creates the table of marks, unless it exists. Several hosts may call it at once. Once the table exists,
+   * Creates the guard's table, unless it exists. Several hosts may call it at once. Once the table exists,
    * it needs no CREATE privilege.
    *
    * @throws InvalidOptionError if `table` is {@link MarksTableOptions.table | ambiguous}.
@@ -53,10 +53,10 @@ export interface SqlGuard<Tx> {
   createTable(): Promise<void>;
 }
 
-/** Says where a SQL guard stores its marks. */
+/** Says where a SQL guard stores the highest token seen for each key. */
 export interface MarksTableOptions {
   /**
-   * The table of marks, such as "shop.marks". Default "quorum_lock_marks". An unqualified name refers to
+   * The guard's table, such as "shop.tokens". Default "quorum_lock_marks". An unqualified name refers to
    * PostgreSQL's `public` schema, regardless of `search_path`, or to the default database of a MySQL
    * connection. **All writers of the same data must share one table, and services with separate locks must
    * not.**

@@ -20,27 +20,28 @@ import { elapsedMs } from "../protocol/time.js";
 /** The result of `locker.admin.bootstrap`. */
 export interface BootstrapReport {
   /**
-   * - "initialized": the backends were new, and vote now.
-   * - "in-use": some backend had a stamp already, so no quarantine was skipped.
-   * - "recovered": `force` has stamped the blank backends. They vote after their quarantine.
+   * - "initialized": the backends were new, and are ready now.
+   * - "in-use": some backend was set up already, so no quarantine was skipped.
+   * - "recovered": `force` has set up the backends that had no lock data. They grant locks after their
+   *   quarantine.
    * - "assumed-new": with `assumeNew`, instead of "in-use". Calls with a minimum hold are no longer refused.
    */
   readonly outcome: "initialized" | "in-use" | "recovered" | "assumed-new";
-  /** The names of the backends that were blank, and have a stamp now. */
+  /** The names of the backends that had no lock data, and are set up now. */
   readonly initialized: readonly string[];
 }
 
 /** Options for `locker.admin.bootstrap`. */
 export interface BootstrapOptions {
   /**
-   * Stamps the blank backends although others don't respond. A quorum must respond, and locking resumes after
-   * one quarantine. Make sure that the list is right, because the missing backends can't refuse a wrong one.
-   * Default false.
+   * Sets up the backends that have no lock data, although others don't respond. A quorum must respond, and
+   * locking resumes after one quarantine. Make sure that the configured backends are right, because the
+   * missing ones can't refuse a wrong configuration. Default false.
    */
   readonly force?: boolean | undefined;
   /**
-   * States that the servers have lost no minimum hold, although they have been used already. Calls with such
-   * a hold then work at once, unless a quarantine is still running. Every backend must respond.
+   * States that the servers have lost no minimum hold, although they have been used already. Calls with a
+   * minimum hold then work at once, unless a quarantine is still running. Every backend must respond.
    *
    * Pass it only if you have just created these servers, and never after a restart or a move from other
    * servers. Otherwise a job could run twice, or a lock could have two holders. Default false.

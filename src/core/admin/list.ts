@@ -23,14 +23,14 @@ export type ListedBackend =
       /**
        * - "listed": complete, and the backend lost no data during the listing.
        * - "quarantined": complete, but the backend is or was quarantined, so it may have lost locks.
-       * - "blank": complete, but the backend has no stamp. It is new, or has lost all of its data.
+       * - "blank": complete, but the backend has no lock data. It is new, or has lost all of its data.
        * - "unfinished": not complete yet.
        */
       readonly outcome: "listed" | "quarantined" | "blank" | "unfinished";
     }
   | {
       readonly backend: string;
-      /** The backend can't list keys, didn't respond, or has another list's stamp. */
+      /** The backend can't list keys, didn't respond, or is set up for other backends. */
       readonly outcome: "fault";
       readonly error: BackendError;
     };

@@ -7,7 +7,10 @@ import { keysOn, portionsOf, query } from "../locker/query/query.js";
 import { isRecordKey } from "../protocol/job-state.js";
 import { labelOf } from "../protocol/owner.js";
 
-/** A detached or long lock. The servers don't know whether it still has a holder. */
+/**
+ * A lock that is detached, or has a TTL above `maxValidityMs`. The servers don't know whether it still has a
+ * holder.
+ */
 export interface LongLock {
   readonly key: string;
   /** The label of the locker that acquired it. */

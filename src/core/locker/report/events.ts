@@ -62,8 +62,8 @@ export interface LockerEvents {
   /** A backend that was failing works again, although it may still be in quarantine. */
   readonly backendRecovered: { readonly backend: string };
   /**
-   * A backend may have lost its data, and doesn't vote for `remainingMs`. Emitted once per loss. `cause` is
-   * set if it has evicted keys.
+   * A backend may have lost its data, and grants no locks for `remainingMs`. Emitted once per loss. `cause`
+   * is set if it has evicted keys.
    */
   readonly backendQuarantined: {
     readonly backend: string;

@@ -2,12 +2,12 @@
 import { isAfterEviction } from "../../protocol/metadata-format.js";
 
 /**
- * - "voting": it responded to the last request, and votes.
- * - "quarantined": it responded, but may have lost its data and doesn't vote yet.
- * - "faulty": it is unreachable or rejects locks, it has another list's stamp, or it is the same server
+ * - "voting": it responded to the last request, and is ready to grant locks.
+ * - "quarantined": it responded, but may have lost its data and grants no locks yet.
+ * - "faulty": it is unreachable or rejects locks, it is set up for other backends, or it is the same server
  *   as another backend.
- * - "unknown": this locker hasn't seen it vote yet, has been waiting for its reply for seconds, or last saw a
- *   fault or quarantine that may have ended since.
+ * - "unknown": this locker hasn't seen it reply to a lock request yet, has been waiting for its reply for
+ *   seconds, or last saw a fault or quarantine that may have ended since.
  */
 export type BackendState = "voting" | "quarantined" | "faulty" | "unknown";
 
