@@ -3,7 +3,7 @@
 groups:
   - name: quorum-lock
     rules:
-      # No lock can be acquired, even a free one, because too few backends are voting or they refuse this list. Either all
+      # No lock can be acquired, even a free one, because too few backends are ready or they refuse this client. Either all
       # calls fail, or processes are waiting in vain without a majority of their backends.
       - alert: LocksUnavailable
         expr: >
@@ -19,8 +19,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.job }} can't acquire locks because too few backends are voting"
-          description: "Run `quorum-lock check` to see which backends aren't voting and how to fix them."
+          summary: "{{ $labels.job }} can't acquire locks because too few backends are ready"
+          description: "Run `quorum-lock check` to see which backends aren't ready and how to fix them."
 
       # A job lost its lock while running, so another job may have overlapped with it. Prometheus may first see a
       # new group's counter above 0, which is no increase. The second condition covers that. It looks back for an hour, so
@@ -72,5 +72,5 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The lock backend {{ $labels.dlock_backend }} isn't voting"
-          description: "Run `quorum-lock check`. A server that restarted without its data resumes voting automatically."
+          summary: "The lock backend {{ $labels.dlock_backend }} isn't granting locks"
+          description: "Run `quorum-lock check`. A server that restarted without its data grants locks again automatically."
