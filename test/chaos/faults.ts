@@ -25,7 +25,9 @@ export const FAULTS = {
   "server killed, back with its data": (stage, dice) => {
     const seat = dice.pick(stage.seats);
     const downMs = dice.between(0, 1_500);
-    return { holds: [server(seat)], run: () => restarted([seat], { downMs, empty: false }) };
+    // memcached would come back empty, which is the next fault, and needs that fault's precautions.
+    const seats = seat.kind.alwaysRestartsEmpty === true ? [] : [seat];
+    return { holds: [server(seat)], run: () => restarted(seats, { downMs, empty: false }) };
   },
   "server killed, back empty": (stage, dice) => {
     const seat = dice.pick(stage.seats);
@@ -201,12 +203,15 @@ async function emptied(
   return struck;
 }
 
-/** Only a volatile server's uptime shows that the servers aren't new. */
+/**
+ * Only the uptime of volatile servers shows that the servers aren't new. If one of them is durable, a client
+ * that starts now takes them for new and locks at once, so assumption A5 rules this fault out.
+ */
 async function rebooted(
   { seats }: Stage,
   times: { readonly downMs: number; readonly settleMs: number },
 ): Promise<number> {
-  if (seats.every(({ kind }) => kind.durable)) return 0;
+  if (seats.some(({ kind }) => kind.durable)) return 0;
   const struck = await restarted(seats, { downMs: times.downMs, empty: true });
   await sleep(times.settleMs);
   return struck;

@@ -33,6 +33,8 @@ export interface Kind {
   readonly name: string;
   /** Whether its data survives a restart. */
   readonly durable: boolean;
+  /** Set if it writes nothing to disk, so that it can't come back with any of its data. */
+  readonly alwaysRestartsEmpty?: true;
   /** Whether its wall clock can be set. */
   readonly setsClock: boolean;
   /** Rejects, saying how to get it, where the server is missing. */

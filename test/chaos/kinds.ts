@@ -4,6 +4,7 @@
 import type { Kind } from "./kind.js";
 import { consulKind } from "./kinds/consul.js";
 import { etcdKind } from "./kinds/etcd.js";
+import { memcachedKind } from "./kinds/memcached.js";
 import { mongodbKind } from "./kinds/mongodb.js";
 import { mysqlKind } from "./kinds/mysql.js";
 import { postgresKind } from "./kinds/postgres.js";
@@ -20,6 +21,7 @@ const KINDS: readonly Kind[] = [
   zookeeperKind,
   consulKind,
   mongodbKind,
+  memcachedKind,
 ];
 
 /** Their names, for the help text. */

@@ -84,7 +84,7 @@ ${table(["setup", "faults", "options"], setups.map(faultRow))}
 
 ## Limits
 
-All processes share one host's clocks, and a killed server's disk keeps what was written to it. Each backend is a single server, and memcached and SQLite aren't included. [Other tests](testing.md#chaos) cover failovers within a cluster.
+All processes share one host's clocks, and a killed server's disk keeps what was written to it. A setup with a durable server never loses all its data at once, because that would break an [assumption](assumptions.md#assumptions). Each backend is a single server, and SQLite isn't included. [Other tests](testing.md#chaos) cover failovers within a cluster.
 
 This run is from ${new Date().toISOString().slice(0, 10)}, on ${cpus().length} cores with Node ${process.versions.node}. Its servers were ${[...versions].join(", ")}.
 `;
