@@ -15,7 +15,6 @@ import type { ClusterServer, Fault } from "./play.mjs";
 import { PRODUCTS } from "./products.js";
 
 export interface Cluster {
-  readonly version: string;
   /** The backend's URL, for the host with this index. */
   readonly urlFor: (host: number) => string;
   /** Waits until one member leads and the other two follow. Resolves to the leader. */
@@ -97,7 +96,6 @@ export async function startCluster(
   });
 
   return {
-    version: found.version,
     urlFor: (host) => product.url(hostAddresses[host] as string),
     async untilHealthy() {
       let leader: Member | undefined;

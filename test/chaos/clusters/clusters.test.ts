@@ -6,7 +6,7 @@ import { figure } from "../../tools/kit.js";
 import { describeWithServers } from "../../tools/servers/needs.js";
 import { addToSummary } from "../../tools/summary.js";
 import { bringPorcupine } from "../porcupine.js";
-import { canBuildNetwork, CLUSTERS, FAULTS, play, type ClusterServer } from "./play.mjs";
+import { canBuildNetwork, CLUSTERS, FAULTS, play } from "./play.mjs";
 
 /**
  * A default lease has at least 25 seconds left, and needs a moment to be renewed. Consul and MongoDB
@@ -19,16 +19,15 @@ if ("missing" in porcupine) addToSummary("skipped", porcupine.missing);
 const hasNetwork = canBuildNetwork();
 if (!hasNetwork) addToSummary("skipped", "the clusters need Linux, root and iproute2");
 
-await describeWithServers(Object.keys(CLUSTERS) as ClusterServer[], "a cluster of three", (server) => {
+await describeWithServers(CLUSTERS, "a cluster of three", (server) => {
   test.runIf(hasNetwork)(
     "when its leader fails, a lock has one holder, no lease is lost, and locking resumes",
     async () => {
       const { folder, violations, lost, quarantines, pauses } = await play(server, FAULTS);
 
-      for (const { fault, outageMs, oursMs, etcd3Ms } of pauses) {
-        const comparison = etcd3Ms.length > 0 ? `; etcd3's own lock: ${listOf(etcd3Ms)}` : "";
+      for (const { fault, outageMs, oursMs } of pauses) {
         const what = `${server}, leader ${fault}`;
-        figure(what, `outage ${listOf([outageMs])}; our pauses: ${listOf(oursMs)}${comparison}`);
+        figure(what, `outage ${listOf([outageMs])}; our pauses: ${listOf(oursMs)}`);
         if (outageMs > MAX_SURVIVABLE_OUTAGE_MS)
           addToSummary("skipped", `${what}: the outage was too long to require that leases survive`);
       }

@@ -3,12 +3,10 @@
  * starts it.
  */
 import type { Kit } from "../../tools/kit.js";
-import { waitUntil } from "../../tools/servers/wait-until.js";
 import { checkLock } from "../checkers/linearizability.js";
 import type { History } from "../history.js";
-import { HOSTS, longestGapMs, startWorkload, UNRENEWED, WAITING } from "../patroni/workload.js";
+import { longestGapMs, startWorkload, UNRENEWED } from "../patroni/workload.js";
 import { startCluster } from "./cluster.js";
-import { startEtcd3Lock } from "./etcd3-lock.js";
 import type { Fault, Plan, Report } from "./play.mjs";
 
 /** From the start of a fault until its end. */
@@ -32,13 +30,12 @@ try {
 } finally {
   for (const close of closes.toReversed()) await close();
 }
-// etcd3 keeps retrying the calls that were abandoned.
+// A driver may keep retrying the calls that were abandoned.
 process.exit();
 
 async function play({ server, faults, folder }: Plan, after: Kit["after"]): Promise<Report> {
   const cluster = await startCluster(server, folder, after);
   await cluster.untilHealthy();
-  const etcd3GrantsMs = server === "etcd-3.5" ? HOSTS.map((host) => startEtcd3Lock(host, after)) : [];
   const workload = await startWorkload({ urlFor: cluster.urlFor, folder }, after);
 
   const periods: Period[] = [];
@@ -58,7 +55,6 @@ async function play({ server, faults, folder }: Plan, after: Kit["after"]): Prom
       workload.untilRenewed(),
       workload.untilHandedOver(),
       workload.untilGranted(lateKey, 1),
-      untilEachGrows(etcd3GrantsMs),
     ]);
     periods.push({ fault, fromMs, toMs: performance.now(), outageMs });
     await repair();
@@ -67,7 +63,6 @@ async function play({ server, faults, folder }: Plan, after: Kit["after"]): Prom
   await cluster.untilHealthy();
   const { history, grantsMs, quarantines } = await workload.finish();
   return {
-    version: cluster.version,
     violations: checkLock(history, true),
     lost: lossesOf(history, periods),
     quarantines,
@@ -75,7 +70,6 @@ async function play({ server, faults, folder }: Plan, after: Kit["after"]): Prom
       fault: period.fault,
       outageMs: period.outageMs,
       oursMs: grantsMs.map((timesMs) => pauseMs(timesMs, period)),
-      etcd3Ms: etcd3GrantsMs.map((timesMs) => pauseMs(timesMs, period)),
     })),
   };
 }
@@ -86,13 +80,6 @@ function lossesOf({ leases }: History, periods: readonly Period[]): Report["lost
     const during = periods.find(({ fromMs, toMs }) => fromMs <= signal.atMs && signal.atMs <= toMs);
     return [{ key, reason: signal.reason, fault: during?.fault, outageMs: during?.outageMs ?? 0 }];
   });
-}
-
-function untilEachGrows(grantsMs: readonly (readonly number[])[]): Promise<void> {
-  const sinceMs = performance.now();
-  return waitUntil({ what: "etcd3's own lock works again", ...WAITING }, async () =>
-    grantsMs.every((timesMs) => timesMs.some((atMs) => atMs > sinceMs)),
-  );
 }
 
 /** The longest time in the period without a grant. */

@@ -1,4 +1,4 @@
-// Runs main.ts in a network of its own. Plain JavaScript, because `npm run bench -- clusters` uses it too.
+// Runs main.ts in a network of its own.
 // @ts-check
 import { execFile, spawnSync } from "node:child_process";
 import { mkdirSync, rmSync } from "node:fs";
@@ -7,14 +7,13 @@ import { promisify } from "node:util";
 import { compile } from "../../../scripts/compile.mjs";
 
 /**
- * @typedef {keyof typeof CLUSTERS} ClusterServer
+ * @typedef {(typeof CLUSTERS)[number]} ClusterServer
  * @typedef {(typeof FAULTS)[number]} Fault
  * @typedef {{ server: ClusterServer, faults: readonly Fault[], folder: string }} Plan
  */
 
 /**
  * @typedef {object} Report
- * @property {string} version
  * @property {readonly import("../history.js").Violation[]} violations those that our own checkers have found
  * @property {readonly Loss[]} lost
  * @property {number} quarantines
@@ -26,7 +25,6 @@ import { compile } from "../../../scripts/compile.mjs";
  * @property {Fault} fault
  * @property {number} outageMs until the other two members committed a plain write
  * @property {readonly number[]} oursMs for each host, the longest time in which it got no lock on a free key
- * @property {readonly number[]} etcd3Ms the same for etcd3's own lock; empty on other products
  */
 
 /**
@@ -39,12 +37,7 @@ import { compile } from "../../../scripts/compile.mjs";
  */
 
 /** The newest versions in Debian's stable releases and in conda-forge. */
-export const CLUSTERS = {
-  "etcd-3.5": "etcd",
-  "mongodb-8": "MongoDB",
-  "zookeeper-3.9": "ZooKeeper",
-  consul: "Consul",
-};
+export const CLUSTERS = /** @type {const} */ (["etcd-3.5", "mongodb-8", "zookeeper-3.9", "consul"]);
 export const FAULTS = /** @type {const} */ (["killed", "frozen", "isolated"]);
 
 const OWN_NAMESPACES = ["--net", "--mount"];
