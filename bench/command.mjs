@@ -17,7 +17,7 @@ export const USAGE = `Usage:
 Keep the -s. Without it, npm echoes your arguments to stdout, and may show a password.
 
 Your own servers:
-  --backend URL     a server; repeat it for every server of your list
+  --backend URL     a server; repeat it for each backend that your application uses
   --duration TIME   how long to make calls (default ${DEFAULTS.duration}, at most ${formatMs(MAX.durationMs)})
   --rate N          calls per second, which arrive at random whether or not earlier
                     calls have finished (default ${DEFAULTS.rate}, at most ${MAX.rate})
@@ -36,10 +36,11 @@ Your own servers:
     QUORUM_LOCK_BACKENDS=postgres://app@db/app npm run -s bench -- --callers 8 --keys 1
 
   A call is refused if it has no lock after QUORUM_LOCK_WAIT. The slowest server has
-  fewer samples, because a lock only needs a majority.
+  fewer samples, because a lock only needs a majority. The report says so if this host
+  was the bottleneck, and not the servers.
 
-  It only locks keys of its own, and releases them on Ctrl-C. Their token counters
-  expire like any others, by default after an hour.
+  The benchmark only locks keys of its own, and releases them on Ctrl-C. Their token
+  counters expire like any others, by default after an hour.
   It never sets up new servers, so first run: node dist/bin/main.js init --backend URL ...
 
   Exit codes: 0 the checks passed; 1 a check failed or no lock was granted;

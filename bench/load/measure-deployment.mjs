@@ -10,6 +10,7 @@ import { STOP_SIGNALS } from "../stop-with-npm.mjs";
 import { applyLoad } from "./apply-load.mjs";
 import { Durations, Recorder } from "./recorder.mjs";
 import { planText, reportText } from "./report-text.mjs";
+import { watchHost } from "./watch-host.mjs";
 
 /**
  * A locker queues its own callers of a key. With only one, the servers would never have to keep two holders
@@ -53,8 +54,9 @@ async function withLockers(backends, use) {
 }
 
 /**
- * Rejects unless a quorum votes for this list already, and otherwise resolves to the others' faults. A first
- * lock would stamp blank servers, which would then refuse the application if its list differed.
+ * Rejects unless a quorum of the configured backends already grants locks, and otherwise resolves to the
+ * others' faults. A first lock would set up new servers for these backends, and they would then refuse an
+ * application that is configured with other ones.
  */
 async function requireQuorum(locker) {
   const backends = await locker.admin.checkHealth();
@@ -101,6 +103,7 @@ async function measure(lockers, plan) {
   }
 
   const timers = [setInterval(printProgress, 1_000), setInterval(servers.sample, SAMPLE_EVERY_MS)];
+  const host = watchHost(plan.durationMs);
   await applyLoad(plan, { lockers, keyPrefix, recorder, interrupted });
   timers.forEach(clearInterval);
 
@@ -121,6 +124,7 @@ async function measure(lockers, plan) {
     overlaps,
     staleTokens,
     servers: servers.report(),
+    host: host.report(),
   };
 }
 

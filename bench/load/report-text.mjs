@@ -2,8 +2,13 @@
 import { table } from "../../dist/operator/cli/output/table.js";
 import { formatMs } from "../../dist/core/errors/format.js";
 
+const HOST_WAS_BOTTLENECK = `This host was the bottleneck, not the servers: the benchmark's process had almost no
+idle time, so the times above include its own delays. Lower the load, or stop other
+programs on this host. To find the servers' limit, run several benchmarks at once,
+on more cores or hosts, and add up their rates.`;
+
 export function reportText(report) {
-  const { granted, grantedLate, seconds, locksPerSecond, refused, waitMs } = report;
+  const { granted, grantedLate, seconds, locksPerSecond, refused, waitMs, host } = report;
   const reasons = Object.entries(report.refusals).map(([code, count]) => `${count} ${code}`);
   const verdict = (violations) => {
     if (granted === 0) return "not checked, because no lock was granted";
@@ -18,6 +23,7 @@ export function reportText(report) {
     ],
     ["Refused calls", refused === 0 ? "0" : `${refused} (${reasons.join(", ")})`],
     ["Lost leases", `${report.lost}`],
+    ["This process", `busy ${host.busyPercent}% of the time`],
   ];
   const times = [
     ["Milliseconds", ...Object.keys(waitMs), "samples"],
@@ -30,7 +36,9 @@ export function reportText(report) {
     ["No holders overlapped", verdict(report.overlaps)],
     ["Fencing tokens rose", verdict(report.staleTokens)],
   ];
-  return `\n${[totals, times, checks].map(table).join("\n\n")}`;
+  const sections = [totals, times, checks].map(table);
+  if (host.isBottleneck) sections.push(HOST_WAS_BOTTLENECK);
+  return `\n${sections.join("\n\n")}`;
 }
 
 /** @param {import("./apply-load.mjs").Plan} plan */
