@@ -7,36 +7,29 @@ import { performance } from "node:perf_hooks";
 import { median, quantile, ratioOf, summaryOf } from "./figures.mjs";
 
 /**
- * What a subject did in one turn. `times` are those of its cycles, in microseconds, and `failed` is a share
- * of them.
- * @typedef {{ p50: number, times: number[], perSecond: number, failed: number }} Run
+ * What a subject did in one turn. `times` are those of its cycles, in microseconds.
+ * @typedef {{ p50: number, times: number[], perSecond: number }} Run
  */
 
 /**
  * Repeats a cycle for `ms`, with `atOnce` running concurrently. Each cycle gets a number that is unique in
- * this process. Rejects if a cycle fails, unless `mayFail` is set.
- * @param {(number: number) => unknown} cycle @param {{ ms: number, atOnce?: number, mayFail?: boolean }} plan
+ * this process. Rejects if a cycle fails.
+ * @param {(number: number) => unknown} cycle @param {{ ms: number, atOnce?: number }} plan
  * @returns {Promise<Run>}
  */
-export async function measure(cycle, { ms, atOnce = 1, mayFail = false }) {
+export async function measure(cycle, { ms, atOnce = 1 }) {
   const times = [];
-  let failed = 0;
   const start = performance.now();
   const repeat = async () => {
     do {
       const from = performance.now();
-      try {
-        await cycle(next++);
-      } catch (error) {
-        if (!mayFail) throw error;
-        failed++;
-      }
+      await cycle(next++);
       times.push((performance.now() - from) * 1_000);
     } while (performance.now() - start < ms);
   };
   await Promise.all(Array.from({ length: atOnce }, repeat));
   const seconds = (performance.now() - start) / 1_000;
-  return { p50: median(times), times, perSecond: times.length / seconds, failed: failed / times.length };
+  return { p50: median(times), times, perSecond: times.length / seconds };
 }
 
 let next = 0;

@@ -46,6 +46,11 @@ export async function createTools({ quick }) {
       return server;
     },
 
+    /** Every new key leaves a counter, so a fast case could fill the 64 MB that the tests give memcached. */
+    startMemcached() {
+      return this.startServer("memcached-1.6.38", { args: ["--disable-evictions", "--memory-limit=512"] });
+    },
+
     /** PgBouncer, in transaction mode. */
     async startPgbouncer({ port }, options) {
       const pooler = await startPgbouncer(port, options);
@@ -61,7 +66,7 @@ export async function createTools({ quick }) {
     },
 
     /** A process that runs lock libraries. See its program for the calls that it accepts. */
-    startWorker(program = new URL("worker.mjs", import.meta.url)) {
+    startWorker(program) {
       const child = fork(program);
       const kill = () => child.kill("SIGKILL");
       closes.push(kill);
@@ -112,26 +117,4 @@ async function closeAll(closes) {
       console.error("  could not be closed:", error);
     }
   }
-}
-
-/**
- * Totals across these Redis servers: lock requests, reads from sockets, bytes in both
- * directions, CPU time in microseconds, and bytes of memory in use.
- * @param {readonly { cli: (...words: string[]) => Promise<unknown> }[]} servers
- */
-export async function counted(servers) {
-  const texts = await Promise.all(servers.map((server) => server.cli("INFO", "everything")));
-  const sum = (field) => {
-    const figures = texts.map((text) => new RegExp(`^${field}([\\d.]+)`, "m").exec(text)?.[1] ?? 0);
-    return figures.reduce((total, figure) => total + Number(figure), 0);
-  };
-  return {
-    requests: sum("cmdstat_evalsha:calls="),
-    // Without the reads that our INFO commands cause: one for the command, and one when its connection
-    // closes.
-    reads: sum("total_reads_processed:") - sum("cmdstat_info:calls=") - sum("total_connections_received:"),
-    bytes: sum("total_net_input_bytes:") + sum("total_net_output_bytes:"),
-    cpu: (sum("used_cpu_user:") + sum("used_cpu_sys:")) * 1e6,
-    memory: sum("used_memory:"),
-  };
 }

@@ -7,7 +7,7 @@ import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { DELETE_OWN, openLibrary, OURS, RETRY_MS } from "../libraries.mjs";
 
-/** @typedef {{ kind: keyof typeof DRIVERS, url: string }} Server */
+/** @typedef {{ kind: keyof typeof CONNECT, url: string }} Server */
 
 /**
  * @typedef {{ library: string, servers: readonly Server[], waitMs: number, pipelining: boolean,
@@ -25,43 +25,40 @@ export const VERROU = "@verrou/core";
 export const ETCD3 = "etcd3's `lock()`";
 export const BARE_MAJORITY = "bare majority lock";
 
-/** quorum-lock's default. */
+/** The TTL of the other locks. It outlasts every call, so that none of them needs a renewal. */
 const TTL_SECONDS = 30;
 /** An advisory lock occupies a connection, so every caller needs one. */
 const POOL_SIZE = 128;
 
-export const DRIVERS = {
-  redis: {
-    load: () => import("ioredis"),
-    connect: ({ Redis }, url, { pipelining, commandTimeout }) =>
-      // A server that hangs fails the handshake. Failed commands reject by themselves.
-      new Redis(url.href, { enableAutoPipelining: pipelining, commandTimeout }).on("error", () => undefined),
+const CONNECT = {
+  async redis(url, { pipelining, commandTimeout }) {
+    const { Redis } = await import("ioredis");
+    const client = new Redis(url.href, { enableAutoPipelining: pipelining, commandTimeout });
+    // A server that hangs fails the handshake. Failed commands reject by themselves.
+    return client.on("error", () => undefined);
   },
-  postgres: {
-    load: () => import("pg"),
-    connect: ({ default: pg }, url, { library, waitMs }) =>
-      new pg.Pool({
-        connectionString: url.href,
-        idleTimeoutMillis: 0,
-        ...(library === ADVISORY && { max: POOL_SIZE, lock_timeout: waitMs }),
-      }),
+  async postgres(url, { library, waitMs }) {
+    const { default: pg } = await import("pg");
+    return new pg.Pool({
+      connectionString: url.href,
+      idleTimeoutMillis: 0,
+      ...(library === ADVISORY && { max: POOL_SIZE, lock_timeout: waitMs }),
+    });
   },
-  etcd: {
-    load: () => import("etcd3"),
-    connect: ({ Etcd3 }, url) => new Etcd3({ hosts: `http://${url.host}` }),
+  async etcd(url) {
+    const { Etcd3 } = await import("etcd3");
+    return new Etcd3({ hosts: `http://${url.host}` });
   },
-  memcached: {
-    load: () => import("memjs"),
-    connect: ({ Client }, url) => Client.create(url.host, { retries: 0, timeout: 20, conntimeout: 20 }),
+  async memcached(url) {
+    const { Client } = await import("memjs");
+    return Client.create(url.host, { retries: 0, timeout: 20, conntimeout: 20 });
   },
 };
 
 /** @param {Settings} settings @returns {Promise<Lock>} */
 export async function openLock(settings) {
   const { library, servers, waitMs } = settings;
-  const connect = async ({ kind, url }) =>
-    DRIVERS[kind].connect(await DRIVERS[kind].load(), new URL(url), settings);
-  const clients = await Promise.all(servers.map(connect));
+  const clients = await Promise.all(servers.map(({ kind, url }) => CONNECT[kind](new URL(url), settings)));
 
   switch (library) {
     case OURS:

@@ -28,11 +28,11 @@ const START = {
   redis: async (tools) => (await tools.startRedises(1))[0],
   postgres: (tools) => tools.startServer("postgres", { args: ["--max_connections=400"] }),
   etcd: (tools) => tools.startServer("etcd-3.5"),
-  memcached: (tools) => tools.startServer("memcached-1.6.38"),
+  memcached: (tools) => tools.startMemcached(),
 };
 
 /**
- * Starts and stamps the servers.
+ * Starts the servers, and sets them up for quorum-lock.
  * @param {keyof typeof SETUPS} setup
  * @param {import("../tools.mjs").Tools} tools
  */
@@ -64,13 +64,11 @@ export async function startSetup(setup, tools) {
       return choices.map((pipelining) => ({ library, pipelining }));
     },
 
-    /** A process that has taken its first lock. `startup` is what that has cost. */
+    /** A process that has taken its first lock. */
     async startApplication({ library, pipelining = false, waitMs = 5_000 }) {
       const worker = tools.startWorker(new URL("worker.mjs", import.meta.url));
-      return {
-        ...worker,
-        startup: await worker.open({ library, servers, pipelining, waitMs, commandTimeout }),
-      };
+      await worker.open({ library, servers, pipelining, waitMs, commandTimeout });
+      return worker;
     },
   };
 }

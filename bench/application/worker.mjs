@@ -4,8 +4,9 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { median } from "../figures.mjs";
+import { measure } from "../measure.mjs";
 import { serve } from "../serve.mjs";
-import { DRIVERS, openLock } from "./locks.mjs";
+import { openLock } from "./locks.mjs";
 
 /** The process is idle once it uses no more than `cpuMs` within `forMs`. */
 const IDLE = { cpuMs: 2, forMs: 30, maxChecks: 100 };
@@ -14,30 +15,15 @@ const IDLE = { cpuMs: 2, forMs: 30, maxChecks: 100 };
 let lock;
 let keys = 0;
 
-serve({ open, hold, holdMany, runCallers, replay });
+serve({ open, holdMany, runCallers, lockManyKeys, replay });
 
-/**
- * Takes the first lock. The clock starts after the drivers have loaded, because an application has those
- * anyway.
- */
+/** Takes a first lock, which opens the connections. */
 async function open(settings) {
-  for (const { kind } of settings.servers) await DRIVERS[kind].load();
-  await untilIdle();
-
-  const [startedAt, cpuBefore] = [performance.now(), cpuMs()];
   lock = await openLock(settings);
   // The same under another name, so that calls for free keys get their own rows.
   lock.usingFree = lock.using;
-  let firstLockMs;
-  await lock.using(newKey(), async () => (firstLockMs = performance.now() - startedAt));
+  await lock.using(newKey(), async () => undefined);
   await untilIdle();
-  return { firstLockMs, cpuMs: cpuMs() - cpuBefore, residentMb: residentMb() };
-}
-
-/** Resolves to the resident memory after a long job. */
-async function hold(workMs) {
-  await lockFreeKey(workMs);
-  return residentMb();
 }
 
 /** Holds this many locks for `ms`, and resolves to the CPU time meanwhile, in percent of a core. */
@@ -58,9 +44,9 @@ async function holdMany({ count, ms }) {
   return percent;
 }
 
-/** Each caller locks one free key after another. The times are the added latencies. */
+/** Each caller locks one free key after another. Resolves to the median of the added latencies. */
 async function runCallers({ callers, workMs, ms }) {
-  const [until, cpuBefore] = [performance.now() + ms, cpuMs()];
+  const until = performance.now() + ms;
   const addedMs = [];
   const caller = async (_, i) => {
     await sleep((i * workMs) / callers);
@@ -73,9 +59,15 @@ async function runCallers({ callers, workMs, ms }) {
   };
   await Promise.all(Array.from({ length: callers }, caller));
   await untilIdle();
+  return { p50: median(addedMs) };
+}
 
-  const locks = addedMs.length;
-  return { p50: median(addedMs), times: addedMs, cpuMs: (cpuMs() - cpuBefore) / locks, locks };
+/** One caller locks and releases `size` new keys in each call, with no work in between. */
+async function lockManyKeys({ size, ms }) {
+  const call = () => lock.usingAll(Array.from({ length: size }, newKey), async () => undefined);
+  const { p50 } = await measure(call, { ms });
+  await untilIdle();
+  return { usPerKey: p50 / size };
 }
 
 /**
@@ -136,8 +128,4 @@ function newKey() {
 function cpuMs() {
   const { user, system } = process.cpuUsage();
   return (user + system) / 1_000;
-}
-
-function residentMb() {
-  return process.memoryUsage.rss() / 1e6;
 }

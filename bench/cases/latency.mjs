@@ -1,8 +1,8 @@
-/** What a lock on a free key adds to a request, and to the start of a process. */
+/** What a lock on a free key adds to a request. */
 import { SETUPS, startSetup } from "../application/setups.mjs";
+import { ratioOf } from "../figures.mjs";
 import { OURS } from "../libraries.mjs";
 import { compare } from "../measure.mjs";
-import { counted } from "../tools.mjs";
 
 /** @typedef {import("../tools.mjs").Tools} Tools */
 
@@ -13,112 +13,61 @@ const TURN_MS = 300;
 const ROUNDS = 5;
 /** For each number of callers. Short work means many locks, so that V8 soon optimizes the code. */
 const WARM_UP = { workMs: 1, ms: 700 };
-const LONG_JOB_MS = 5_000;
-const LATENCY_COLUMNS = [
-  "callers",
-  "lock",
-  "added, ms",
-  "p95, ms",
-  "CPU time, ms",
-  "requests",
-  "ours ÷ theirs",
-];
+const COLUMNS = ["callers", "lock", "added, ms"];
 
 /** @param {Tools} tools @returns {Promise<import("../tools.mjs").Table>} */
 export async function latency(tools) {
-  return {
-    columns: ["servers", ...LATENCY_COLUMNS],
-    rows: await onSetups(LOCAL_SETUPS, measureLatency, tools),
-  };
+  const rows = [];
+  for (const setup of LOCAL_SETUPS) {
+    const ofSetup = await tools.scope(() => measureLatency(setup, tools));
+    rows.push(...ofSetup.map((row) => [setup, ...row]));
+    tools.progress(setup);
+  }
+  return { columns: ["servers", ...COLUMNS], rows };
 }
 
 /** Like {@link latency}, for servers that aren't on the same host. @param {Tools} tools */
-export function network(tools) {
-  return latencyOn("three Redis, 1 ms away", tools);
+export async function network(tools) {
+  return { columns: COLUMNS, rows: await measureLatency("three Redis, 1 ms away", tools) };
 }
 
 /**
- * The part of {@link latency} for one setup, measured in the same way.
+ * One setup, for a run without arguments. It adds the ratio of our latency to that of each other lock.
  * @param {keyof typeof SETUPS} setup @param {Tools} tools
  */
-export async function latencyOn(setup, tools) {
-  return { columns: LATENCY_COLUMNS, rows: await onSetup(setup, measureLatency, tools) };
+export async function latencyRatios(setup, tools) {
+  const latencies = await measureLatency(setup, tools);
+  const rows = latencies.map(([callers, lock, addedMs]) => {
+    const [, , oursMs] = latencies.find((row) => row[0] === callers && row[1] === OURS);
+    return [callers, lock, addedMs, lock === OURS ? null : ratioOf(oursMs, addedMs)];
+  });
+  return { columns: [...COLUMNS, "ours ÷ theirs"], rows };
 }
 
-/** @param {Tools} tools @returns {Promise<import("../tools.mjs").Table>} */
-export async function startup(tools) {
-  const figures = ["first lock, ms", "CPU time, ms", "memory, MB", "after a long job, MB"];
-  const healthy = LOCAL_SETUPS.filter((name) => !SETUPS[name].hangs);
-  return { columns: ["servers", "lock", ...figures], rows: await onSetups(healthy, measureStartup, tools) };
-}
-
-async function onSetups(names, measureSetup, tools) {
-  const rows = [];
-  for (const name of names) {
-    const ofSetup = await onSetup(name, measureSetup, tools);
-    rows.push(...ofSetup.map((row) => [name, ...row]));
-    tools.progress(name);
-  }
-  return rows;
-}
-
-function onSetup(name, measureSetup, tools) {
-  return tools.scope(async () =>
-    measureSetup({ ...SETUPS[name], ...(await startSetup(name, tools)) }, tools),
-  );
-}
-
-async function measureLatency(
-  { kinds, locks, hangs, running, variantsOf, startApplication, rounds = ROUNDS },
-  { quick },
-) {
-  const countsRequests = !hangs && kinds.every((kind) => kind === "redis");
-  const readsPerServer = async () => (countsRequests ? (await counted(running)).reads / running.length : 0);
-  async function turn({ ask }, callers) {
-    const before = await readsPerServer();
-    const run = await ask("runCallers", { callers, workMs: WORK_MS, ms: quick ? 100 : TURN_MS });
-    return { ...run, requests: ((await readsPerServer()) - before) / run.locks };
-  }
+/** Resolves to a row for each number of callers and each lock. */
+async function measureLatency(setup, tools) {
+  const { quick } = tools;
+  const { locks, rounds = ROUNDS } = SETUPS[setup];
+  const { variantsOf, startApplication } = await startSetup(setup, tools);
 
   // Every round covers every number of callers, so that those rows can be compared too.
-  const nameOf = ({ library, pipelining = false }, callers) => [library, pipelining, callers].join();
+  const nameOf = ({ library, pipelining }, callers) => [library, pipelining, callers].join();
   const turns = {};
   for (const variant of locks.flatMap(variantsOf)) {
-    const application = await startApplication(variant);
+    const { ask } = await startApplication(variant);
     for (const callers of CALLERS) {
-      if (!quick) await application.ask("runCallers", { callers, ...WARM_UP });
-      turns[nameOf(variant, callers)] = () => turn(application, callers);
+      if (!quick) await ask("runCallers", { callers, ...WARM_UP });
+      const turn = { callers, workMs: WORK_MS, ms: quick ? 100 : TURN_MS };
+      turns[nameOf(variant, callers)] = () => ask("runCallers", turn);
     }
   }
-  const { of, summary, ratio, tail } = await compare(turns, { rounds: quick ? 1 : rounds, warmUp: false });
+  const { summary } = await compare(turns, { rounds: quick ? 1 : rounds, warmUp: false });
 
   function rowOf(callers, lock) {
     const [best] = variantsOf(lock)
-      .map((variant) => nameOf(variant, callers))
-      .toSorted((a, b) => of(a, "p50") - of(b, "p50"));
-    const ours = nameOf({ library: OURS }, callers);
-    const times = [summary(best, "p50"), tail(best, 0.95), of(best, "cpuMs")];
-    const requests = countsRequests ? of(best, "requests") : null;
-    return [callers, lock, ...times, requests, lock === OURS ? null : ratio(ours, best, "p50")];
+      .map((variant) => summary(nameOf(variant, callers), "p50"))
+      .toSorted((a, b) => a.median - b.median);
+    return [callers, lock, best];
   }
   return CALLERS.flatMap((callers) => locks.map((lock) => rowOf(callers, lock)));
-}
-
-async function measureStartup({ locks, startApplication }, { quick }) {
-  const applications = {};
-  async function restart(library) {
-    applications[library]?.kill();
-    applications[library] = await startApplication({ library });
-    return applications[library].startup;
-  }
-  const turns = Object.fromEntries(locks.map((lock) => [lock, () => restart(lock)]));
-  const { of, summary } = await compare(turns, { rounds: quick ? 1 : ROUNDS, warmUp: false });
-
-  const rowOf = async (lock) => [
-    lock,
-    summary(lock, "firstLockMs"),
-    ...["cpuMs", "residentMb"].map((field) => of(lock, field)),
-    await applications[lock].ask("hold", quick ? 50 : LONG_JOB_MS),
-  ];
-  return Promise.all(locks.map(rowOf));
 }

@@ -11,7 +11,7 @@ import { repeat } from "../repeat.mjs";
 const SERVERS = {
   Redis: async (tools) => (await tools.startRedises(1))[0],
   etcd: (tools) => tools.startServer("etcd-3.5"),
-  memcached: (tools) => tools.startServer("memcached-1.6.38"),
+  memcached: (tools) => tools.startMemcached(),
 };
 const HEALTHY = "all three";
 const AT_ONCE = [1, 32];

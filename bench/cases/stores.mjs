@@ -32,7 +32,7 @@ const STORES = {
   etcd: { start: server("etcd-3.5"), open: alternatives.etcdLocks },
   Consul: { start: server("consul"), open: alternatives.consulLocks },
   ZooKeeper: { start: server("zookeeper"), open: alternatives.zookeeperLocks },
-  memcached: { start: server("memcached-1.6.38"), open: alternatives.memcachedLocks },
+  memcached: { start: (tools) => tools.startMemcached(), open: alternatives.memcachedLocks },
   SQLite: { start: sqliteFile, open: alternatives.sqliteLocks },
 };
 

@@ -16,21 +16,19 @@ const WARM_UP_MS = 800;
 /**
  * `rates` are in calls per second, and end near what an ideal queue could serve. `draw` makes a call on the
  * lock called `key`. Each method has its own rows, under its title, so that many reads can't hide a few
- * starved writes.
+ * starved writes. `locks` has the libraries that get those calls, by the setup that they run on.
  */
 const WORKLOADS = [
   {
     titles: { using: "Mutex" },
-    setup: "three Redis",
-    peer: "redis-semaphore",
+    locks: { "three Redis": [OURS, "redis-semaphore"] },
     workMs: 20,
     rates: [15, 30, 40, 50],
     draw: (key) => ({ method: "using", args: [key] }),
   },
   {
     titles: { using: "Mutex among free keys", usingFree: "Those free keys" },
-    setup: "mixed quorum",
-    peer: BARE_MAJORITY,
+    locks: { "mixed quorum": [OURS, BARE_MAJORITY] },
     hosts: 4,
     workMs: 20,
     rates: [30, 60, 80],
@@ -39,8 +37,8 @@ const WORKLOADS = [
   },
   {
     titles: { usingPermit: "Semaphore of 20" },
-    setup: "three Redis",
-    peer: "redis-semaphore",
+    // No peer has a semaphore for the mixed quorum. The nearest one also survives the loss of a server.
+    locks: { "mixed quorum": [OURS], "three Redis": [OURS, "redis-semaphore"] },
     workMs: 100,
     rates: [60, 120, 160, 200],
     draw: (key) => ({ method: "usingPermit", args: [key, 20] }),
@@ -48,8 +46,7 @@ const WORKLOADS = [
   {
     titles: { usingAll: "5 of 100 keys" },
     // redlock is at its best on one server, where it takes all keys atomically and no vote can split.
-    setup: "one Redis",
-    peer: "redlock",
+    locks: { "one Redis": [OURS, "redlock"] },
     workMs: 100,
     rates: [30, 60, 80, 100],
     draw(key, random) {
@@ -60,8 +57,7 @@ const WORKLOADS = [
   },
   {
     titles: { reading: "Read lock", writing: "Write lock" },
-    setup: "PostgreSQL",
-    peer: ADVISORY,
+    locks: { PostgreSQL: [OURS, ADVISORY] },
     workMs: 50,
     rates: [50, 100, 140, 180],
     draw: (key, _, number) => ({ method: number % 20 === 10 ? "writing" : "reading", args: [key] }),
@@ -93,9 +89,9 @@ async function measureWorkloads(workloads, tools) {
   for (const workload of workloads) {
     const runs = await tools.scope(() => measureWorkload(workload, tools));
     for (const [method, title] of Object.entries(workload.titles)) {
-      for (const { rate, library, outcomes } of runs) {
+      for (const { rate, setup, library, outcomes } of runs) {
         const figures = summarize(outcomes.filter((outcome) => outcome.method === method));
-        rows.push([title, workload.setup, workload.workMs, rate, library, ...figures]);
+        rows.push([title, setup, workload.workMs, rate, library, ...figures]);
       }
       tools.progress(title);
     }
@@ -104,45 +100,49 @@ async function measureWorkloads(workloads, tools) {
   return { columns: ["workload", "servers", "work, ms", "calls/s", "lock", ...figures], rows };
 }
 
-/** Resolves to the best run of each library at each rate. */
+/** Resolves to the best run of each library on each setup, at each rate. */
 async function measureWorkload(workload, tools) {
-  const { variantsOf, startApplication } = await startSetup(workload.setup, tools);
-  const libraries = [OURS, workload.peer];
-  const fleets = [];
-  for (const variant of libraries.flatMap(variantsOf)) {
-    const hosts = await Promise.all(
-      Array.from({ length: workload.hosts ?? 3 }, () => startApplication({ ...variant, waitMs: WAIT_MS })),
-    );
-    const warmUp = {
-      rate: workload.rates.at(-1),
-      key: `warm-up:${fleets.length}`,
-      ms: tools.quick ? 100 : WARM_UP_MS,
-    };
-    await replay(drawCalls(workload, warmUp), hosts);
-    fleets.push({ ...variant, hosts });
+  const subjects = [];
+  for (const [setup, libraries] of Object.entries(workload.locks)) {
+    const { variantsOf, startApplication } = await startSetup(setup, tools);
+    for (const library of libraries) {
+      const fleets = [];
+      for (const variant of variantsOf(library)) {
+        const startHost = () => startApplication({ ...variant, waitMs: WAIT_MS });
+        fleets.push(await startFleet(workload, startHost, tools));
+      }
+      subjects.push({ setup, library, fleets });
+    }
   }
 
   const bestRuns = [];
   for (const rate of workload.rates) {
-    const runs = [];
-    for (const [i, { library, hosts }] of fleets.entries()) {
-      const calls = drawCalls(workload, { rate, key: `${rate}:${i}`, ms: tools.quick ? 400 : RUN_MS });
-      runs.push({ rate, library, outcomes: await replay(calls, hosts) });
+    for (const { setup, library, fleets } of subjects) {
+      const runs = [];
+      for (const hosts of fleets)
+        runs.push(await replay(drawCalls(workload, { rate, ms: tools.quick ? 400 : RUN_MS }), hosts));
+      const [best] = runs.toSorted((a, b) => refusals(a) - refusals(b) || totalWaitMs(a) - totalWaitMs(b));
+      bestRuns.push({ rate, setup, library, outcomes: best });
     }
-    runs.sort(
-      (a, b) =>
-        refusals(a.outcomes) - refusals(b.outcomes) || totalWaitMs(a.outcomes) - totalWaitMs(b.outcomes),
-    );
-    bestRuns.push(...libraries.map((library) => runs.find((run) => run.library === library)));
   }
   return bestRuns;
 }
 
+/** Resolves to the processes that share a run's calls, once they have warmed up. */
+async function startFleet(workload, startHost, { quick }) {
+  const hosts = await Promise.all(Array.from({ length: workload.hosts ?? 3 }, startHost));
+  await replay(drawCalls(workload, { rate: workload.rates.at(-1), ms: quick ? 100 : WARM_UP_MS }), hosts);
+  return hosts;
+}
+
+let runCount = 0;
+
 /**
  * Poisson arrivals with a fixed total, so that a short run has exactly its rate. The seed gives every library
- * the same calls.
+ * the same calls, but each run has a lock of its own.
  */
-function drawCalls({ draw, workMs }, { rate, key, ms }) {
+function drawCalls({ draw, workMs }, { rate, ms }) {
+  const key = `run-${++runCount}`;
   const { random } = createVirtualTime({ seed: rate });
   return Array.from({ length: Math.round((rate * ms) / 1_000) }, (_, number) => ({
     atMs: Math.round(ms * random()),

@@ -59,20 +59,7 @@ export const FEATURES = {
     theirs: plainLocks,
   },
 
-  "several keys": {
-    ...KEYS,
-    rival: "redlock",
-    async ours({ newLocker, size }) {
-      const locker = await newLocker();
-      return () => locker.withLock(each(size, newKey), nothing);
-    },
-    async theirs({ newPeer, size }) {
-      const peer = await newPeer();
-      return () => peer.usingAll(each(size, newKey), nothing);
-    },
-  },
-
-  "a hold of a minute": {
+  "a minimum hold of a minute": {
     ...CALLS,
     rival: "`SET NX`",
     ours: atOnce("newLocker", async (locker, key) =>

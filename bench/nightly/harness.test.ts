@@ -12,6 +12,7 @@ import { eventually } from "../../test/tools/kit.js";
 import { freePort } from "../../test/tools/servers/free-port.js";
 import { describeWithAllServers, describeWithServer } from "../../test/tools/servers/needs.js";
 import type { RunningRedis } from "../../test/tools/servers/redis-server.js";
+import { startTcpProxy } from "../../test/tools/servers/tcp-proxy.js";
 import { FEATURES } from "../features/catalog.mjs";
 import { LIBRARIES } from "../libraries.mjs";
 
@@ -122,6 +123,39 @@ await describeWithServer("redis-7", "on Redis", () => {
     expect((await reportOf(run)).waitMs.p90).toBeGreaterThan(2_000);
   });
 
+  test("says that the host was the bottleneck of a load that its process can't make", async ({
+    bench,
+    stamped,
+  }) => {
+    const load = "--callers 1000 --keys 100000 --hold 0 --duration 2s";
+    expect((await reportOf(bench(stamped, `${load} --json`))).host.isBottleneck).toBe(true);
+
+    const run = bench(stamped, load);
+    expect(await run.exited, run.stderr()).toBe(0);
+    expect(run.stdout()).toMatch(/This host was the bottleneck.*Lower the load/s);
+  });
+
+  test("doesn't blame the host at a light load", async ({ bench, stamped }) => {
+    const run = bench(stamped, "--rate 20 --duration 2s");
+    expect(await run.exited, run.stderr()).toBe(0);
+    expect(run.stdout()).toMatch(/This process +busy \d+% of the time/);
+    expect(run.stdout()).not.toContain("bottleneck");
+  });
+
+  test("doesn't blame the host if a slow server limits the rate", async ({ bench, redises }) => {
+    const [server = expect.fail()] = await redises(1);
+    const proxy = await startTcpProxy({ targetPort: server.port });
+    onTestFinished(() => proxy.close());
+    const url = `redis://127.0.0.1:${proxy.port}`;
+    await initServers([url]);
+    proxy.delayMs = 100;
+
+    const load = "--callers 100 --keys 100000 --hold 0 --duration 2s";
+    const report = await reportOf(bench([], `--backend ${url} ${load} --json`));
+    expect(report.waitMs.p50).toBeGreaterThan(100);
+    expect(report.host.isBottleneck).toBe(false);
+  });
+
   test("keeps calls arriving up to a limit, and leaves no lock after Ctrl-C", async ({ bench, stamped }) => {
     const run = bench(stamped, "--rate 1000 --keys 5 --hold 10s --duration 1m --json");
     await eventually("a refusal", async () => /[1-9]\d* refused/.test(run.stderr()));
@@ -190,20 +224,20 @@ await describeWithServer("redis-7", "on Redis", () => {
     expect(await run.exited).toBe(1);
     expect(run.stdout()).toMatch(/No holders overlapped +passed\nFencing tokens rose +FAILED/);
   });
-
-  test("saves no results without --save", async ({ bench }) => {
-    const before = saved();
-    const run = bench([], "operations --quick");
-    expect(await run.exited, run.stderr()).toBe(0);
-    expect(run.stdout()).toContain("acquire, free");
-    expect(saved()).toBe(before);
-  });
 });
 
 await describeWithAllServers(
   ["redis-7", "etcd-3.5", "memcached-1.6.38", "postgres", "mariadb"],
   "on its own servers",
   () => {
+    test("times a key in calls of each size, and saves no results without --save", async ({ bench }) => {
+      const before = saved();
+      const run = bench([], "manyKeys --quick");
+      expect(await run.exited, run.stderr()).toBe(0);
+      expect(run.stdout().match(/^.+ (quorum-lock|redlock)( +[\d,.]+){3} *$/gm)).toHaveLength(4);
+      expect(saved()).toBe(before);
+    });
+
     test("times every feature at both sizes, beside its alternative", async ({ bench }) => {
       const run = bench([], "features --quick");
       expect(await run.exited, run.stderr()).toBe(0);
@@ -243,7 +277,7 @@ await describeWithAllServers(
         /^32 +redlock +\d/m,
         /^Mutex .* quorum-lock +\d/m,
         /^Mutex among free keys +mixed quorum .* bare majority lock +\d/m,
-        /^hung +quorum-lock +\d/m,
+        /One of three Redis servers hangs\n.*\n1 +quorum-lock +\d/,
       ])
         expect(run.stdout()).toMatch(row);
     });

@@ -34,5 +34,4 @@ export const CONDITIONS = {
   "commits of 3 s": { commitMs: 3_000 },
   "a round trip of 150 ms": { roundTripMs: 150 },
   "one reply in 20 is 1.5 s late": { lateMs: 1_500 },
-  "pauses of 3 s": { pauseMs: 3_000 },
 };

@@ -23,7 +23,6 @@ const PLAIN_CONNECTIONS = 10;
 const CALM_MS = 2_000;
 /** The rates are those of the last part of a condition, once both locks have had time to adapt. */
 const MEASURED_PART = 2 / 3;
-const PAUSE_EVERY_MS = 8_000;
 
 const {
   store: storeName,
@@ -54,8 +53,7 @@ async function startServer() {
   const server = await tools.startServer(store.server);
   if (store.isPooled !== true) return server;
 
-  const { url } = await tools.startPgbouncer(server, { poolSize: 2 * PLAIN_CONNECTIONS });
-  return { url, freeze: () => server.freeze(), thaw: () => server.thaw() };
+  return tools.startPgbouncer(server, { poolSize: 2 * PLAIN_CONNECTIONS });
 }
 
 async function measure(servers, condition) {
@@ -92,7 +90,7 @@ async function measure(servers, condition) {
     setCommitMs(leadInCommitMs);
     await sleep(CALM_MS);
   }
-  const slowdown = endure(condition, { servers, routes });
+  const slowdown = endure(condition, routes);
   await sleep((1 - MEASURED_PART) * forMs);
   Object.assign(run, { ours: 0, plain: 0, handOvers: 0 });
   await sleep(MEASURED_PART * forMs);
@@ -144,19 +142,11 @@ async function repeat(run, aboutEveryMs, step) {
 }
 
 /** Applies the condition for its time, and then ends it. */
-async function endure({ commitMs = 0, roundTripMs = 0, lateMs = 0, pauseMs = 0 }, { servers, routes }) {
-  const ended = sleep(forMs);
+async function endure({ commitMs = 0, roundTripMs = 0, lateMs = 0 }, routes) {
   setCommitMs(commitMs);
   for (const route of routes) Object.assign(route, { roundTripMs, lateMs });
 
-  for (let leftMs = pauseMs > 0 ? forMs : 0; leftMs >= PAUSE_EVERY_MS; leftMs -= PAUSE_EVERY_MS) {
-    await Promise.all(servers.map((server) => server.freeze()));
-    await sleep(pauseMs);
-    await Promise.all(servers.map((server) => server.thaw()));
-    await sleep(PAUSE_EVERY_MS - pauseMs);
-  }
-
-  await ended;
+  await sleep(forMs);
   setCommitMs(0);
   for (const route of routes) Object.assign(route, { roundTripMs: 0, lateMs: 0 });
 }

@@ -1,6 +1,7 @@
 /** Draws the wait and the refusals against the offered load, with a row of panels for each workload. */
 import { heading, LIGHT, renderSvg, TEXT, WIDTH } from "./render-svg.mjs";
 
+const OURS = "quorum-lock";
 const FIGURES = [
   { column: "median wait, ms", label: "Median wait, ms" },
   { column: "p95, ms", label: "95th percentile, ms" },
@@ -12,11 +13,10 @@ const PANEL_WIDTH = WIDTH / FIGURES.length;
 const SMALL = { color: LIGHT.muted, fontSize: 12 };
 
 export function trafficChart(results) {
-  const workloads = [...new Set(results.map(({ workload }) => workload))].map((name, i) => {
-    const runs = results.filter(({ workload }) => workload === name);
-    const locks = [...new Set(runs.map(({ lock }) => lock))];
-    return { title: `${name}, on ${runs[0].servers}`, runs, locks, top: ROWS_TOP + i * ROW_HEIGHT };
-  });
+  const workloads = [...new Set(results.map(({ workload }) => workload))].map((name, i) => ({
+    ...workloadOf(name, results),
+    top: ROWS_TOP + i * ROW_HEIGHT,
+  }));
   const panels = workloads.flatMap((workload) =>
     FIGURES.map((figure, i) => ({ ...workload, ...figure, left: i * PANEL_WIDTH })),
   );
@@ -29,12 +29,12 @@ export function trafficChart(results) {
       ),
       ...workloads.map(({ title, top }) => ({ text: title, left: 8, top, textStyle: TEXT })),
     ],
-    legend: workloads.map(({ locks, top }) => ({
-      data: locks,
+    legend: workloads.map(({ lines, top }) => ({
+      data: lines,
       right: 24,
       itemGap: 28,
       top,
-      textStyle: TEXT,
+      textStyle: { ...TEXT, fontSize: SMALL.fontSize },
     })),
     grid: panels.map(({ left, top }) => ({
       left: left + 44,
@@ -63,21 +63,34 @@ export function trafficChart(results) {
       splitLine: { lineStyle: { color: LIGHT.neutral, opacity: 0.4 } },
     })),
     series: panels.flatMap((panel, i) =>
-      panel.locks.map((lock) => ({ ...lineOf(lock, panel), xAxisIndex: i, yAxisIndex: i })),
+      panel.lines.map((line) => ({ ...lineOf(line, panel), xAxisIndex: i, yAxisIndex: i })),
     ),
   });
 }
 
+/** The title names the peer's servers. A line of ours on other servers has those in its name. */
+function workloadOf(name, results) {
+  const own = results.filter(({ workload }) => workload === name);
+  const { servers } = own.find(({ lock }) => lock !== OURS);
+  const runs = own.map((run) => ({
+    ...run,
+    line: run.servers === servers ? run.lock : `ours, ${run.servers}`,
+  }));
+  return { title: `${name}, on ${servers}`, runs, lines: [...new Set(runs.map(({ line }) => line))] };
+}
+
 /** The peer's line is dashed, so that ours shows through where they coincide. */
-function lineOf(lock, { runs, column }) {
-  const isOurs = lock === "quorum-lock";
+function lineOf(name, { runs, column }) {
+  const points = runs.filter(({ line }) => line === name);
+  const isOurs = points[0].lock === OURS;
+  const ourColor = name === OURS ? LIGHT.accent : LIGHT.text;
   return {
     type: "line",
-    name: lock,
+    name,
     silent: true,
     symbol: "circle",
-    color: isOurs ? LIGHT.accent : LIGHT.muted,
+    color: isOurs ? ourColor : LIGHT.muted,
     lineStyle: { type: isOurs ? "solid" : "dashed" },
-    data: runs.filter((run) => run.lock === lock).map((run) => [run["calls/s"], run[column]]),
+    data: points.map((run) => [run["calls/s"], run[column]]),
   };
 }

@@ -38,7 +38,7 @@ export interface Outcome {
   readonly quarantines: number;
 }
 
-export const HOSTS: readonly string[] = ["host-1", "host-2", "host-3"];
+const HOSTS: readonly string[] = ["host-1", "host-2", "host-3"];
 const LONG_HELD_KEYS = [...HOSTS, "leader"];
 /** A renewal could restore a lost lock before a rival takes it, and so hide the loss. */
 export const UNRENEWED = { ttlMs: DEFAULTS.maxValidityMs, keepAlive: false };
