@@ -29,7 +29,7 @@ export function reportText(report) {
     ["Milliseconds", ...Object.keys(waitMs), "samples"],
     rowOf("wait for a granted lock", waitMs, granted),
     ...report.servers.map(({ backend, state, latencyMs, samples }) =>
-      rowOf(`operation on ${backend}${state === "voting" ? "" : ` (${state})`}`, latencyMs, samples),
+      rowOf(`operation on ${backend}${stateNote(state)}`, latencyMs, samples),
     ),
   ];
   const checks = [
@@ -45,6 +45,11 @@ export function reportText(report) {
 export function planText({ durationMs, rate, callers, keys, holdMs }) {
   const load = callers === undefined ? `${counted(rate, "call")}/s` : counted(callers, "caller");
   return `${load} for ${formatMs(durationMs)} on ${counted(keys, "key")}, holding each lock for ${formatMs(holdMs)}`;
+}
+
+function stateNote(state) {
+  if (state === "voting") return "";
+  return ` (${state === "blank" ? "no lock data" : state})`;
 }
 
 function rowOf(name, percentiles, samples) {

@@ -175,7 +175,7 @@ await describeWithServer("redis-7", "on Redis", () => {
   test("takes no lock with a partial list or a wrong port", async ({ bench, stamped }) => {
     const others = stamped.slice(1);
     const wrongPort = await freePort();
-    await expectError(bench(others, "--duration 1s"), "it is stamped for");
+    await expectError(bench(others, "--duration 1s"), "it is set up for");
     await expectError(bench(others, `--backend redis://:${PASSWORD}@127.0.0.1:${wrongPort}`), `${wrongPort}`);
     expect(await keysOn(stamped, "*bench*")).toEqual([]);
   });

@@ -22,7 +22,7 @@ export function rejectMixedNamespaces(backends: readonly BackendSettings[]): voi
 
       const found = [backend, other].map((each) => `${JSON.stringify(valueOf(each))} for ${each.url}`);
       const rule =
-        `a list whose ${backend.kind} backends all have the same ${field} ` +
+        `configured with the same ${field} as the other ${backend.kind} backends ` +
         `(a parameter only applies to its own URL, so repeat ${field}=… in each)`;
       throw new InvalidConfigError(backend.place, rule, found.join(", but "));
     }

@@ -40,7 +40,7 @@ export const FAULTS = {
     const times = { downMs: dice.between(0, 300), settleMs: dice.between(1_500, 5_000) };
     return { holds: [...stage.seats.map(server), MEMORY], run: () => emptied(stage, others, times) };
   },
-  "all servers killed, back empty": (stage, dice) => {
+  "all servers killed, volatile ones back empty": (stage, dice) => {
     const downMs = dice.between(0, 300);
     const settleMs = dice.between(4_000, 7_000);
     return { holds: [...stage.seats.map(server), MEMORY], run: () => rebooted(stage, { downMs, settleMs }) };
@@ -204,17 +204,19 @@ async function emptied(
 }
 
 /**
- * Only the uptime of volatile servers shows that the servers aren't new. If one of them is durable, a client
- * that starts now takes them for new and locks at once, so assumption A5 rules this fault out.
+ * Durable servers keep their data. If one were empty too, a client that starts now would take all servers for
+ * new and lock at once, which assumption A5 rules out.
  */
 async function rebooted(
   { seats }: Stage,
   times: { readonly downMs: number; readonly settleMs: number },
 ): Promise<number> {
-  if (seats.some(({ kind }) => kind.durable)) return 0;
-  const struck = await restarted(seats, { downMs: times.downMs, empty: true });
+  if (seats.every(({ kind }) => kind.durable)) return 0;
+  await Promise.all(
+    seats.map((seat) => restarted([seat], { downMs: times.downMs, empty: !seat.kind.durable })),
+  );
   await sleep(times.settleMs);
-  return struck;
+  return seats.length;
 }
 
 async function frozen(seats: readonly Seat[], forMs: number): Promise<number> {

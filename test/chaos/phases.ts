@@ -25,7 +25,7 @@ const KILLS: readonly FaultName[] = [
   "server killed, back empty",
   "server killed, back with its data",
   "all servers but one killed, back empty",
-  "all servers killed, back empty",
+  "all servers killed, volatile ones back empty",
 ];
 const FREEZES: readonly FaultName[] = ["server frozen", "server frozen", "no quorum: servers frozen"];
 const NETWORK: readonly FaultName[] = [

@@ -1,7 +1,7 @@
 /** The first step of `change-servers.ts`: reads the servers, and plans the change or refuses it. */
 import { formatList, formatValue } from "../errors/format.js";
 import { InvalidOptionError, SameBackendError, type BackendError } from "../errors/errors.js";
-import { RUNBOOK } from "../errors/remedies.js";
+import { DOCS } from "../errors/remedies.js";
 import { optionNames, rejectUnknownOptions } from "../errors/validate.js";
 import type { WithSystem, WithSettings, WithReporter, WithLifecycle } from "../locker/parts.js";
 import type { WithServers } from "../locker/servers/servers.js";
@@ -265,6 +265,7 @@ async function snapshottingAmong(core: Parts, endpoints: readonly Endpoint[]): P
   return (await Promise.all(endpoints.map(nameIfSnapshotting))).flat();
 }
 
+const GUIDE = `${DOCS}/operating/changing-servers.md`;
 const IF_YOURS =
   "If they are your old servers, or those whose backups you have loaded, name them with remove (--remove), and make sure that they respond";
 const IF_RENAMED =
@@ -273,7 +274,7 @@ const IF_RENAMED =
 const IF_STOPPED =
   "If the old servers are switched off permanently, pass othersAreStopped (--others-are-stopped) instead";
 /** With `remove`, the command would retire the other deployment's servers. */
-const IF_FOREIGN = `If they belong to another application or environment, never remove them. For that case, and for servers that are switched off, see ${RUNBOOK}`;
+const IF_FOREIGN = `If they belong to another application or environment, never remove them. For that case, and for servers that are switched off, see ${GUIDE}`;
 
 /** Throws unless the change is safe. */
 function checkVerdict(
@@ -306,7 +307,7 @@ function checkVerdict(
     case "same-id": {
       const why =
         `clients that are configured with ${formatList(verdict.old.servers)} have the listId ${formatValue(next.id)} too, and ` +
-        `would go on locking. Choose another listId (--list-id) for the new backends, or see ${RUNBOOK}`;
+        `would go on locking. Choose another listId (--list-id) for the new backends, or see ${GUIDE}`;
       throw invalid("listId", "a new id", next.id, why);
     }
     case "old-list-unknown": {

@@ -83,8 +83,6 @@ export const ASSUME_NEW: string = `If no job has run on other servers before, yo
 export const START_MISSING: string = `start the missing backends, even if they are empty. If you can't, see ${DOCS}/operating/restarts.md`;
 
 /** Has the less common causes and remedies of a mismatch, and of a refused change of servers. */
-export const RUNBOOK: string = `${DOCS}/operating/runbook.md`;
-
 export const FULL_REJECTS_WRITES = "a full server then rejects writes, including your application's";
 
 const MOVE_LOCKS =

@@ -19,7 +19,7 @@ test.for([
   ["mongodb", "collection"],
 ] as const)("a %s list is rejected unless its %s is in every URL", ([scheme, field]) => {
   const urls = ["a", "b", "c"].map((host) => `${scheme}://${host}${scheme === "mysql" ? "/app" : ""}`);
-  const rule = `a list whose ${scheme} backends all have the same ${field}`;
+  const rule = `configured with the same ${field} as the other ${scheme} backends`;
   expect(() => read(`${urls.join(",")}?${field}=shop`)).toThrow(rule);
   expect(() => read(urls.join(",").replace(",", `?${field}=shop,`))).toThrow(rule);
   expect(read(urls.map((url) => `${url}?${field}=shop`).join(","))).toBe(3);

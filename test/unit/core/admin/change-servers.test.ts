@@ -310,7 +310,7 @@ describe("a change", () => {
     await stage.session(3).writeStamp(copy);
 
     await expect(change(stage, staging)).rejects.toThrow(
-      /servers known to b4 .*never remove them.*runbook\.md/,
+      /servers known to b4 .*never remove them.*changing-servers\.md/,
     );
     await change(stage, staging, { othersAreStopped: true, force: true });
     await stage.wait(production.locker.acquire("job", { waitMs: 0 }));
