@@ -56,7 +56,7 @@ test("without a quorum, it shows the last known holder, and what to do after a r
   await Promise.all(servers.slice(1).map((server) => server.restart("lost")));
   await pageWith(url, "What to do:</b> run quorum-lock check");
   await cli(["check", "--backend", urls.join()]).exited;
-  await pageWith(url, "it then grants locks again automatically");
+  await pageWith(url, "the quarantine ends automatically");
 });
 
 test("Ctrl-C stops it quietly", async ({ cli, folder }) => {

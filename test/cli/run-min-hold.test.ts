@@ -85,7 +85,7 @@ await describeWithServer("redis-7", "quorum-lock run --min-hold", (server) => {
       command("run", "--key", "report", "--min-hold", "1h", "--", "echo", "ran");
     expect(await command("run", "--key", "first", "--", "true")).toMatch(/^0/);
     expect(await command("check")).toMatch(
-      /^0 .*records only go back \d+s.*--assume-new.*never after a restart/,
+      /^0 .*only remember the last \d+s.*--assume-new.*never after a restart/,
     );
     expect(await command("init")).toMatch(/^0 nothing was changed.*--assume-new.*never after a restart/);
     expect(await command("init", "--assume-new")).toMatch(
@@ -94,7 +94,7 @@ await describeWithServer("redis-7", "quorum-lock run --min-hold", (server) => {
     expect(await job()).toMatch(/^69 /);
 
     expect(await command("init", "--assume-new", "--yes")).toMatch(/^0 jobs with a minimum hold can run/);
-    expect(await command("check")).not.toContain("records only go back");
+    expect(await command("check")).not.toContain("only remember the last");
     expect([await job(), await job()].map((ended) => ended.trim())).toEqual(["0 ran", "0"]);
 
     await three[2]?.stop();

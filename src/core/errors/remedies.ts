@@ -72,12 +72,14 @@ export function needsOperator(code: BackendErrorCode): boolean {
 
 /**
  * Every message that names `init` includes this. No client can tell new servers from restarted ones, on which
- * `init` could give a held lock a second holder.
+ * `init` could give a held lock a second holder. Servers that replace others are new, but a job may have just
+ * run on the old ones.
  */
-export const ONLY_IF_NEW = "only if you have just created these servers, and never after a restart";
+export const ONLY_IF_NEW =
+  "only if you have just created these servers, and never after a restart or a change of servers";
 
 /** For a job with a minimum hold, on servers whose first lock came before `init`. */
-export const ASSUME_NEW: string = `If no job has run on other servers before, you can run quorum-lock init --assume-new, but ${ONLY_IF_NEW}`;
+export const ASSUME_NEW: string = `On a first installation, quorum-lock init --assume-new ends this wait. Run it ${ONLY_IF_NEW}`;
 
 /** For a new client that finds only blank servers, while others are silent. */
 export const START_MISSING: string = `start the missing backends, even if they are empty. If you can't, see ${DOCS}/operating/restarts.md`;

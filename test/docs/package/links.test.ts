@@ -46,8 +46,7 @@ test("the guides in the package only link to files in the package", async () => 
   const missing = guides.flatMap((page) =>
     linksOf(page)
       .map((link) => link.replace(/#.*/, ""))
-      // The dashboard's screenshot is left out to keep the package small.
-      .filter((file) => file !== "" && !file.endsWith(".png") && !packed.includes(join(dirname(page), file)))
+      .filter((file) => file !== "" && !packed.includes(join(dirname(page), file)))
       .map((file) => `${page}: ${file}`),
   );
   expect(missing).toEqual([]);

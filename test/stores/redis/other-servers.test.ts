@@ -14,7 +14,7 @@ import { without } from "../managed/profiles.js";
 import { startCluster } from "../../tools/servers/redis-server.js";
 
 await describeWithServer("redis-7", "a Cluster", () => {
-  test("is reached by its own URL, and the error for a plain URL links to the guide", async ({ after }) => {
+  test("is reached by its own URL, which the error for a plain URL gives", async ({ after }) => {
     const cluster = await startCluster({ nodes: 3 });
     after(() => cluster.stop());
     const lockOn = async (url: string): Promise<string> => {
@@ -28,7 +28,9 @@ await describeWithServer("redis-7", "a Cluster", () => {
     for (const { url, port } of cluster.nodes) {
       const corrected = `redis+cluster://127.0.0.1:${port}`;
       for (const plain of [url, `${url}/2`])
-        expect(await resultOn(plain)).toMatch(/belongs to a Redis Cluster.*docs\/backends\/redis\.md/);
+        expect(await resultOn(plain)).toMatch(
+          /a Redis Cluster.*redis\+cluster:\/\/HOST.*docs\/backends\/redis\.md/,
+        );
       expect(await resultOn(corrected)).toMatch(/data loss would go unnoticed.*docs\/backends\/redis\.md/);
       expect(await resultOn(`${corrected}?durable=true`)).toBe("granted");
       expect(await resultOn(`${corrected}/2?durable=true`)).toContain("a Redis Cluster has no other");

@@ -76,7 +76,7 @@ function todoText(report: CheckReport): readonly string[] {
 
 function whomText(abouts: readonly string[], { backends }: CheckReport): string {
   const named = abouts.filter((about) => about !== "all");
-  if (named.length === 0) return "deployment";
+  if (named.length === 0) return "in general";
   return named.length > 1 && named.length === backends.length ? "all backends" : named.join(", ");
 }
 

@@ -31,8 +31,8 @@ export async function raiseToken(args: Arguments): Promise<number> {
     print(
       wrapped(
         `The next token for ${keyText(key)} will be higher than ${token}: ${backends.length - missed.length} of ` +
-          `${backends.length} backends stored it${rest}. The current holder keeps its old token; restart the holder ` +
-          `so that it acquires the lock again.`,
+          `${backends.length} backends stored it${rest}. If a process holds the lock, it keeps its old token, so ` +
+          `restart that process.`,
       ),
     );
 

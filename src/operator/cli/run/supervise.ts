@@ -307,7 +307,7 @@ export class Supervisor implements WatchdogEvents {
     const how = `SIGTERM now, SIGKILL within ${formatMs(this.#parts.times.graceMs)}`;
     switch (cause) {
       case "lock":
-        return this.#lossText(`terminating the command before another process can get the lock: ${how}`);
+        return this.#lossText(`terminating the command: ${how}`);
       case "leftovers":
         return `the command has exited, but processes that it started have not; terminating them before the lock is released: ${how}`;
       case "timeout":
