@@ -28,7 +28,7 @@ await describeWithServer("redis-7", "servers that have just started", (server) =
     const refused = cli(run);
     expect(await refused.exited).toBe(69);
     expect(refused.lines().at(-1)).toMatch(
-      /may have lost locks.*happens once.*quorum-lock init before the first lock.*never after a restart/,
+      /may have lost locks.*quorum-lock init.*never after a restart.*happens once.*init before the first lock/,
     );
 
     const init = cli(["init", ...backends]);

@@ -72,7 +72,7 @@ await describeWithServer("redis-7", "quorum-lock run --min-hold", (server) => {
     const three = await redises(3, { server });
     const ended = await endOf(cli(runArgs(three, "--key report --min-hold 10m", ["echo", "ran"])));
     expect(ended).toMatch(
-      /^69 .*lock "report" is unavailable for (9m\d+s|10m): .*failover.*init --assume-new.*never after a restart/s,
+      /^69 quorum-lock: lock "report" is unavailable for (9m\d+s|10m): .*failover.*never after a restart.*init --assume-new/s,
     );
   });
 
@@ -85,16 +85,16 @@ await describeWithServer("redis-7", "quorum-lock run --min-hold", (server) => {
       command("run", "--key", "report", "--min-hold", "1h", "--", "echo", "ran");
     expect(await command("run", "--key", "first", "--", "true")).toMatch(/^0/);
     expect(await command("check")).toMatch(
-      /^0 .*only remember the last \d+s.*--assume-new.*never after a restart/,
+      /^0 .*lock data only goes back \d+s.*never after a restart.*--assume-new/,
     );
-    expect(await command("init")).toMatch(/^0 nothing was changed.*--assume-new.*never after a restart/);
+    expect(await command("init")).toMatch(/^0 nothing was changed.*never after a restart.*--assume-new/);
     expect(await command("init", "--assume-new")).toMatch(
       /^64 .*replace other servers.*a job can run twice.*--yes/,
     );
     expect(await job()).toMatch(/^69 /);
 
     expect(await command("init", "--assume-new", "--yes")).toMatch(/^0 jobs with a minimum hold can run/);
-    expect(await command("check")).not.toContain("only remember the last");
+    expect(await command("check")).not.toContain("only goes back");
     expect([await job(), await job()].map((ended) => ended.trim())).toEqual(["0 ran", "0"]);
 
     await three[2]?.stop();

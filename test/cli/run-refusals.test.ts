@@ -50,7 +50,9 @@ await describeWithServer("redis-7", "quorum-lock run that is refused", (server) 
       expect(text).toContain(
         `it also expects ${addresses.slice(1).toSorted().join(" and ")}, which this client lacks`,
       );
-      expect(text).toMatch(/Correct this client's configuration, or see \S+\/runbook\.md/);
+      expect(text).toMatch(
+        /Correct this client's configuration\. .*another prefix.*change-servers; see \S+\/runbook\.md/,
+      );
     }
   });
 

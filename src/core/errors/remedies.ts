@@ -79,7 +79,7 @@ export const ONLY_IF_NEW =
   "only if you have just created these servers, and never after a restart or a change of servers";
 
 /** For a job with a minimum hold, on servers whose first lock came before `init`. */
-export const ASSUME_NEW: string = `On a first installation, quorum-lock init --assume-new ends this wait. Run it ${ONLY_IF_NEW}`;
+export const ASSUME_NEW: string = `It is safe to run quorum-lock init ${ONLY_IF_NEW}. On such a first installation, init --assume-new ends this wait`;
 
 /** For a new client that finds only blank servers, while others are silent. */
 export const START_MISSING: string = `start the missing backends, even if they are empty. If you can't, see ${DOCS}/operating/restarts.md`;

@@ -1,6 +1,5 @@
 import type { ResolvedOptions } from "../../../core/options/locker.js";
 import { defaultIdOf } from "../../../core/options/list.js";
-import { printable } from "../../diagnosis/text.js";
 
 /**
  * What clients need once a command has stamped its own list. An operator's addresses may be forwarded ports,
@@ -10,7 +9,7 @@ export function stampedAddressLines({ backends, deployment: { list } }: Resolved
   if (backends.length === 1) return [];
   if (list.id !== defaultIdOf(backends)) return [`Clients must set listId to "${list.id}".`];
   return [
-    `Clients must use these same addresses: ${printable(list.servers.join(", "))}. If they know the servers by ` +
+    `Clients must use the same addresses as this command. If they know the servers by ` +
       `other names, as when you run this through forwarded ports, set their listId to "${list.id}".`,
   ];
 }

@@ -17,13 +17,13 @@ const TEXTS: Readonly<Record<VoteReport["vote"], string>> = {
 };
 
 export function voteLines(votes: readonly VoteReport[]): readonly string[] {
-  // The error itself says all there is about a single backend.
-  return votes.length === 1 ? [] : votes.map((vote) => `${vote.backend}: ${voteText(vote)}`);
+  // The error itself says all there is about a single backend, and about a lost minimum hold.
+  const isCovered = votes.length === 1 || votes.some(({ cause }) => cause === "hold");
+  return isCovered ? [] : votes.map((vote) => `${vote.backend}: ${voteText(vote)}`);
 }
 
 function voteText({ vote, error, remainingMs, cause }: VoteReport): string {
   if (error !== undefined) return messageWithoutBackend(error);
-  if (cause === "hold") return "its records don't go back as far as the minimum hold";
   const remaining = remainingMs === undefined ? "" : ` for another ${formatMs(remainingMs)}`;
   return `${TEXTS[vote]}${remaining}${cause === "eviction" ? " after evicting keys" : ""}`;
 }
