@@ -17,7 +17,7 @@ test("a backend's own prefix wins, but the URLs of one kind must still agree", (
   const code = { prefix: "all" };
   expect(prefixesOf({ code, urls: ["redis://a?prefix=own", "etcd://b"] })).toEqual(["own", "all"]);
   expect(messageOf(() => read({ code, urls: ["redis://a?prefix=own", "redis://b"] }))).toContain(
-    "all have the same prefix",
+    "the same prefix as the other",
   );
 });
 
