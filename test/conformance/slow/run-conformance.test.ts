@@ -34,7 +34,7 @@ test("passes every case for a correct backend, and closes each one", { timeout: 
   expect(open).toBe(0);
 });
 
-test.for(["has just been stamped", "the clock was set back"])(
+test.for(["has just been set up", "the clock was set back"])(
   "accepts a quarantine on a clock with fractions of a millisecond: %s",
   async (name) => {
     const clock = { nowMs: () => 1_000.25, wallMicros: () => BigInt(Date.now()) * 1_000n };
