@@ -51,7 +51,7 @@ await describeWithServer("redis-7", "quorum-lock run that is refused", (server) 
         `it also expects ${addresses.slice(1).toSorted().join(" and ")}, which this client lacks`,
       );
       expect(text).toMatch(
-        /Correct this client's configuration\. .*another prefix.*change-servers; see \S+\/runbook\.md/,
+        /Correct this client's configuration\. .*change-servers.*unrelated application its own prefix, see \S+\/runbook\.md/,
       );
     }
   });

@@ -78,8 +78,12 @@ export function needsOperator(code: BackendErrorCode): boolean {
 export const ONLY_IF_NEW =
   "only if you have just created these servers, and never after a restart or a change of servers";
 
+/** The same condition, for an error that is more often read in an incident than on new servers. */
+export const DONT_INIT =
+  "Don't run quorum-lock init unless you have just created these servers, and never after a restart or a change of servers";
+
 /** For a job with a minimum hold, on servers whose first lock came before `init`. */
-export const ASSUME_NEW: string = `It is safe to run quorum-lock init ${ONLY_IF_NEW}. On such a first installation, init --assume-new ends this wait`;
+export const ASSUME_NEW: string = `${DONT_INIT}. On a first installation, init --assume-new ends this wait`;
 
 /** For a new client that finds only blank servers, while others are silent. */
 export const START_MISSING: string = `start the missing backends, even if they are empty. If you can't, see ${DOCS}/operating/restarts.md`;

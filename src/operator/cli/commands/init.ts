@@ -62,5 +62,8 @@ function reportLines(
 
   // With a durable backend, new servers never refuse such a job.
   if (backends.some(({ capabilities }) => capabilities.durable)) return [TOO_LATE];
-  return [`${TOO_LATE}.`, `Jobs with a minimum hold may be refused for longer. ${ASSUME_NEW}`];
+  return [
+    `${TOO_LATE}.`,
+    `A job may also be refused until the servers have been up for its minimum hold. ${ASSUME_NEW}`,
+  ];
 }
