@@ -71,9 +71,9 @@ export function needsOperator(code: BackendErrorCode): boolean {
 }
 
 /**
- * Every message that names `init` includes this. No client can tell new servers from restarted ones, on which
- * `init` could give a held lock a second holder. Servers that replace others are new, but a job may have just
- * run on the old ones.
+ * Every message that names `init` includes this or {@link DONT_INIT}. No client can tell new servers from
+ * restarted ones, on which `init` could give a held lock a second holder. Servers that replace others are
+ * new, but a job may have just run on the old ones.
  */
 export const ONLY_IF_NEW =
   "only if you have just created these servers, and never after a restart or a change of servers";
