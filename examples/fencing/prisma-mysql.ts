@@ -5,11 +5,8 @@ import type { PrismaClient } from "./generated/prisma/client.js";
 const MARKS = { table: "shop.quorum_lock_marks" };
 
 export async function setBalance(prisma: PrismaClient, lease: Lease, id: number, balance: number) {
-  await prisma.$transaction(
-    async (tx) => {
-      await checkMysqlToken({ query: (sql) => tx.$queryRawUnsafe(sql) }, lease, MARKS);
-      await tx.accounts.update({ where: { id }, data: { balance } });
-    },
-    { isolationLevel: "ReadCommitted" },
-  );
+  await prisma.$transaction(async (tx) => {
+    await checkMysqlToken({ query: (sql) => tx.$queryRawUnsafe(sql) }, lease, MARKS);
+    await tx.accounts.update({ where: { id }, data: { balance } });
+  });
 }

@@ -34,9 +34,10 @@ const ROUTES: Readonly<Record<string, (connection: mysql.Connection) => MysqlQue
     query: (sql) => connection.query(sql).then(onlyRows),
   }),
 };
-const prepared = (connection: mysql.Connection): MysqlQueryable => ({
-  query: (sql) => connection.execute(sql).then(onlyRows),
-});
+const ALL_ROUTES: typeof ROUTES = {
+  ...ROUTES,
+  "an ORM that prepares": (connection) => ({ query: (sql) => connection.execute(sql).then(onlyRows) }),
+};
 
 await describeWithServers(["mariadb", "mariadb-11.8", "mysql-8.4", "mysql-9"], "checkMysqlToken", (name) => {
   let server: RunningServer;
@@ -162,54 +163,48 @@ await describeWithServers(["mariadb", "mariadb-11.8", "mysql-8.4", "mysql-9"], "
     await expect(mysqlGuard(app).createTable()).rejects.toMatchObject(NEEDS_TABLE);
   });
 
-  describe.for(Object.entries({ ...ROUTES, "an ORM that prepares": prepared }))(
-    "through %s",
-    ([route, wrap]) => {
-      const table = "test.quorum_lock_marks";
-      const commits: Readonly<Record<string, (key: string) => Promise<unknown>>> = {
-        "a new holder's transaction": (key) => inTransaction({ key, token: 2 }),
-        "a holder's second transaction": (key) => inTransaction({ key, token: 1 }),
-        "a holder's second query": (key) => mysqlGuard(pool, { table }).query({ key, token: 1 }, "DO 1"),
-        "a guard that writes no revision": (key) =>
-          pool.query(`UPDATE ${table} SET token = 2 WHERE k = ?`, [key]),
-        "the first transaction on another of the keys": (key) => inTransaction({ key: `${key} 2`, token: 1 }),
-      };
+  describe.for(Object.entries(ALL_ROUTES))("through %s", ([route, wrap]) => {
+    const table = "test.quorum_lock_marks";
+    const commits: Readonly<Record<string, (key: string) => Promise<unknown>>> = {
+      "a new holder's transaction": (key) => inTransaction({ key, token: 2 }),
+      "a holder's second transaction": (key) => inTransaction({ key, token: 1 }),
+      "a holder's second query": (key) => mysqlGuard(pool, { table }).query({ key, token: 1 }, "DO 1"),
+      "a guard that writes no revision": (key) =>
+        pool.query(`UPDATE ${table} SET token = 2 WHERE k = ?`, [key]),
+      "the first transaction on another of the keys": (key) => inTransaction({ key: `${key} 2`, token: 1 }),
+    };
 
-      test.for(Object.entries(commits))(
-        "a snapshot that has missed %s is refused",
-        async ([what, commit]) => {
-          const [key, connection] = [`${route} ${what}`, await connect()];
-          const check = () =>
-            checkInMysql(wrap(connection), {
-              tokens: new Map([key, `${key} 2`].map((each) => [each, 3])),
-            });
-          await inTransaction({ key, token: 1 });
+    test.for(Object.entries(commits))("a snapshot that has missed %s is refused", async ([what, commit]) => {
+      const [key, connection] = [`${route} ${what}`, await connect()];
+      const check = () =>
+        checkInMysql(wrap(connection), {
+          tokens: new Map([key, `${key} 2`].map((each) => [each, 3])),
+        });
+      await inTransaction({ key, token: 1 });
 
-          await connection.query("START TRANSACTION");
-          await connection.query("SELECT COUNT(*) FROM data");
-          await commit(key);
-          await expect(check()).rejects.toMatchObject({ code: "ROLLED_BACK" });
-          await connection.query("ROLLBACK");
-
-          // An earlier read is harmless if only other keys have changed since, and so is a second check.
-          await connection.query("START TRANSACTION");
-          await connection.query("SELECT COUNT(*) FROM data");
-          await inTransaction({ key: "unrelated", token: 1 });
-          await check().then(check);
-          await connection.query("COMMIT");
-          expect(await markOf(key)).toBe(3);
-        },
-      );
-    },
-  );
-
-  describe.for(Object.entries(ROUTES))("as the first statement, through %s", ([route, wrap]) => {
-    async function begun(): Promise<mysql.Connection> {
-      const connection = await connect();
       await connection.query("START TRANSACTION");
-      return connection;
-    }
+      await connection.query("SELECT COUNT(*) FROM data");
+      await commit(key);
+      await expect(check()).rejects.toMatchObject({ code: "ROLLED_BACK" });
+      await connection.query("ROLLBACK");
 
+      // An earlier read is harmless if only other keys have changed since, and so is a second check.
+      await connection.query("START TRANSACTION");
+      await connection.query("SELECT COUNT(*) FROM data");
+      await inTransaction({ key: "unrelated", token: 1 });
+      await check().then(check);
+      await connection.query("COMMIT");
+      expect(await markOf(key)).toBe(3);
+    });
+  });
+
+  async function begun(): Promise<mysql.Connection> {
+    const connection = await connect();
+    await connection.query("START TRANSACTION");
+    return connection;
+  }
+
+  describe.for(Object.entries(ALL_ROUTES))("as the first statement, through %s", ([route, wrap]) => {
     test.for(["a new key", "a known key", "a key that it has to wait for"])(
       "the check of %s leaves its mark locked, and no snapshot",
       async (what) => {
@@ -235,7 +230,9 @@ await describeWithServers(["mariadb", "mariadb-11.8", "mysql-8.4", "mysql-9"], "
         expect(await markOf(lease.key)).toBe(2);
       },
     );
+  });
 
+  describe.for(Object.entries(ROUTES))("beside other work, through %s", ([route, wrap]) => {
     test.for(["one key", "a key each"])("parallel first uses of %s all commit", async (what) => {
       const connections = await Promise.all(Array.from({ length: 5 }, () => connect()));
       for (let round = 0; round < 20; round++) {

@@ -112,7 +112,7 @@ await describeWithServers(MYSQL_SERVERS, "the guard in MySQL and MariaDB", (name
     const setIdleTimeout = isMariadb(name) ? ["SET idle_write_transaction_timeout = 1"] : [];
     expect(await writes(orm, server.url, ...setIdleTimeout)).toEqual([
       ...(isMariadb(name) ? WITH_PAUSE : EXPECTED),
-      orm === "prisma" && !isMariadb(name) ? "has a snapshot" : "no snapshot",
+      "no snapshot",
     ]);
   });
 });
