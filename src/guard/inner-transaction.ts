@@ -6,7 +6,8 @@
  * a transaction use a value that it has added to an enum if it has created that enum outside any savepoint.
  */
 import { NoTransactionError } from "../core/errors/errors.js";
-import { releasesSessionLock, withoutComments } from "./statement.js";
+import { onlyStatementOf, releasesSessionLock } from "./statement.js";
+import type { Sql } from "./statement-list.js";
 
 /** @internal */
 export type InnerCommand = "BEGIN" | "COMMIT" | "ROLLBACK";
@@ -16,9 +17,9 @@ export type InnerCommand = "BEGIN" | "COMMIT" | "ROLLBACK";
  * other statement that would end the transaction.
  */
 const COMMANDS: Readonly<Record<InnerCommand, RegExp>> = {
-  BEGIN: /^(BEGIN(\s+(WORK|TRANSACTION))?|START\s+TRANSACTION)[\s;]*$/i,
-  COMMIT: /^(COMMIT|END)(\s+(WORK|TRANSACTION))?[\s;]*$/i,
-  ROLLBACK: /^(ROLLBACK|ABORT)(\s+(WORK|TRANSACTION))?[\s;]*$/i,
+  BEGIN: /^(BEGIN(\s+(WORK|TRANSACTION))?|START\s+TRANSACTION)$/i,
+  COMMIT: /^(COMMIT|END)(\s+(WORK|TRANSACTION))?$/i,
+  ROLLBACK: /^(ROLLBACK|ABORT)(\s+(WORK|TRANSACTION))?$/i,
 };
 
 /**
@@ -36,7 +37,7 @@ export class InnerTransaction {
     this.#call = call;
   }
 
-  stepFor(sql: string): InnerStep {
+  stepFor(sql: Sql): InnerStep {
     const command = commandIn(sql);
     if (command === "BEGIN") return this.#state === "open" ? "second BEGIN" : command;
     if (command !== undefined && this.#state === "open") return command;
@@ -57,9 +58,7 @@ export class InnerTransaction {
 
 const STATE_AFTER = { BEGIN: "open", COMMIT: "none", ROLLBACK: "rolled-back" } as const;
 
-function commandIn(sql: string): InnerCommand | undefined {
-  // This spares a bulk insert the search for comments.
-  if (!/^(BEGIN|START|COMMIT|END|ROLLBACK|ABORT)\b/i.test(sql)) return undefined;
-  const bare = withoutComments(sql);
-  return (Object.keys(COMMANDS) as InnerCommand[]).find((command) => COMMANDS[command].test(bare));
+function commandIn(sql: Sql): InnerCommand | undefined {
+  const statement = onlyStatementOf(sql);
+  return (Object.keys(COMMANDS) as InnerCommand[]).find((command) => COMMANDS[command].test(statement));
 }

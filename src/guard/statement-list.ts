@@ -1,59 +1,116 @@
 /**
- * Splits a list of statements, such as a migration's file. Each statement begins with its first keyword, and
- * lacks its comments, strings and quoted names. A server whose settings change the meaning of a backslash may
- * split it elsewhere, so the guard still watches the server's state.
+ * Splits a list of statements, such as a migration's file. It is the only code that knows where a comment or
+ * a string begins, with the help of a {@link Lexer} for each database. Its time is linear in the text.
  */
 
-const IN_COMMENT = String.raw`[^*/]|\*(?!/)|/(?!\*)`;
-const NAME_START = String.raw`A-Za-z_\u0080-\uffff`;
-const AT_WORD_START = `(?<![${NAME_START}0-9$])`;
-
-const POSTGRES_QUOTED = anyOf(
-  String.raw`--[^\n\r]*`,
-  // Comments nest.
-  String.raw`/\*(?:${IN_COMMENT}|/\*(?:${IN_COMMENT})*\*/)*\*/`,
-  String.raw`${AT_WORD_START}[Ee](?:${withBackslashes("'")})+`,
-  "'[^']*'",
-  '"[^"]*"',
-  String.raw`${AT_WORD_START}(\$(?:[${NAME_START}][${NAME_START}0-9]*)?\$).*?\1`,
-);
-/** The body of such a function is a list of statements without quotes, followed by END. */
-const OPEN_BODY = /^CREATE\b.*\bBEGIN\s+ATOMIC\b(?!\s+END\b)/is;
-
-const MYSQL_QUOTED = anyOf(
-  String.raw`(?:--(?=\s)|#)[^\n]*`,
-  String.raw`/\*.*?\*/`,
-  withBackslashes("'"),
-  withBackslashes('"'),
-  "`[^`]*`",
-);
-
-export function postgresStatements(sql: string): readonly string[] {
-  let isInBody = false;
-  return split(sql, POSTGRES_QUOTED).filter((statement) => {
-    const endsBody = isInBody && /^END$/i.test(statement);
-    isInBody = isInBody ? !endsBody : OPEN_BODY.test(statement);
-    return !endsBody;
-  });
+/** What a guard knows about the text of one query. @internal */
+export interface Sql {
+  readonly text: string;
+  /** As {@link splitStatements} finds them under the server's default settings. */
+  readonly statements: readonly string[];
+  /** Names a statement that must not be sent, and says what to do instead. */
+  readonly refusal: string | undefined;
+  /**
+   * True if the text may commit although it isn't refused. If another transaction follows, its rollback looks
+   * like that of the guarded one.
+   */
+  readonly mayHideCommit: boolean;
 }
 
-export function mysqlStatements(sql: string): readonly string[] {
-  return split(sql, MYSQL_QUOTED);
+/** How a server reads comments, strings and quoted names. */
+interface Lexer {
+  /** A global pattern for a semicolon, and for whatever opens a {@link Span}. */
+  readonly openers: RegExp;
+  /** The span that `opener` begins at the position `start`. */
+  readonly spanAt: (opener: string, start: number) => Span;
 }
 
-function split(sql: string, quoted: RegExp): readonly string[] {
-  // This spares a bulk insert the search for strings.
-  if (!/;\s*\S/.test(sql)) return [sql];
-  return sql
-    .replaceAll(quoted, " ")
-    .split(";")
-    .map((statement) => statement.trim());
+/** A part of the text in which a semicolon or a keyword means nothing. @internal */
+export interface Span {
+  readonly kind: "comment" | "quoted";
+  /** The position after its last character. */
+  readonly end: number;
 }
 
-function withBackslashes(quote: string): string {
-  return String.raw`${quote}[^${quote}\\]*(?:\\.[^${quote}\\]*)*${quote}`;
+/** A statement that can't end its transaction, not even through a function or a trigger. @internal */
+export const PLAIN_STATEMENT: RegExp = /^(SELECT|INSERT|UPDATE|DELETE|REPLACE|MERGE|WITH)\b/i;
+
+/**
+ * Each statement begins with its first keyword. A comment becomes a space, and a string or a quoted name
+ * becomes `''`. Only a plain statement at the end is left as it is, which spares a bulk insert the search for
+ * strings. @internal
+ */
+export function splitStatements(text: string, { openers, spanAt }: Lexer): readonly string[] {
+  const lastSeparator = text.lastIndexOf(";", text.trimEnd().length - 2);
+  const statements: string[] = [];
+  let statement = "";
+  let position = 0;
+
+  while (position < text.length) {
+    const isAtLastStatement = statement === "" && position > lastSeparator;
+    if (isAtLastStatement && PLAIN_STATEMENT.test(text.slice(position).trimStart())) break;
+
+    openers.lastIndex = position;
+    const opener = openers.exec(text);
+    if (opener === null) break;
+    const code = text.slice(position, opener.index);
+    statement += statement === "" ? code.trimStart() : code;
+
+    if (opener[0] === ";") {
+      statements.push(statement);
+      statement = "";
+      position = opener.index + 1;
+    } else {
+      const span = spanAt(opener[0], opener.index);
+      if (span.kind === "quoted") statement += "''";
+      else if (statement !== "") statement += " ";
+      position = span.end;
+    }
+  }
+
+  statements.push(statement + text.slice(position));
+  return statements.map((each) => each.trim()).filter((each) => each !== "");
 }
 
-function anyOf(...patterns: readonly string[]): RegExp {
-  return new RegExp(patterns.join("|"), "gs");
+/** The end of a string or a name whose content begins at `from`. A doubled quote is content. @internal */
+export function endOfQuoted(text: string, from: number, quote: string, hasEscapes: boolean): number {
+  let position = from;
+  for (;;) {
+    const found = text.indexOf(quote, position);
+    if (found === -1) return text.length;
+
+    if (hasEscapes && isEscaped(text, found)) position = found + 1;
+    else if (text[found + 1] === quote) position = found + 2;
+    else return found + 1;
+  }
+}
+
+function isEscaped(text: string, position: number): boolean {
+  let backslashes = 0;
+  while (text[position - backslashes - 1] === "\\") backslashes++;
+  return backslashes % 2 === 1;
+}
+
+/** The end of the block comment at `start`. With a `maxDepth` of 1, comments don't nest. @internal */
+export function endOfComment(text: string, start: number, maxDepth: number): number {
+  let depth = 0;
+  let position = start;
+  do {
+    if (depth < maxDepth && text.startsWith("/*", position)) {
+      depth++;
+      position += 2;
+    } else if (text.startsWith("*/", position)) {
+      depth--;
+      position += 2;
+    } else {
+      position++;
+    }
+  } while (depth > 0 && position < text.length);
+  return position;
+}
+
+/** The first words that `pattern` matches in any of the statements, for a message. @internal */
+export function findKeyword(statements: readonly string[], pattern: RegExp): string | undefined {
+  const statement = statements.find((each) => pattern.test(each));
+  return statement?.match(pattern)?.[0].toUpperCase().replaceAll(/\s+/g, " ");
 }

@@ -1,35 +1,33 @@
-/** Reads the arguments of a driver's `query`, without parsing any statement beyond its first words. */
+/** Reads the arguments of a driver's `query`. */
+import { PLAIN_STATEMENT, type Sql } from "./statement-list.js";
 
-const LEADING_COMMENTS = /^(?:[\s;]|\/\*.*?\*\/|(?:--|#)[^\n]*)*/s;
-const COMMENT = /\/\*.*?\*\/|(?:--|#)[^\n]*/gs;
-/** One statement that can't end its transaction, not even through a function or a trigger. */
-const PLAIN_STATEMENT = /^(SELECT|INSERT|UPDATE|DELETE|REPLACE|MERGE|WITH)\b[^;]*(;\s*)?$/i;
-
-/** A statement's text from its first keyword on. Both drivers take it as a string or in an object. */
-export function sqlOf(statement: unknown): string {
+/** A statement's text. Both drivers take it as a string or in an object. */
+export function textOf(statement: unknown): string {
   const { text, sql } = Object(statement) as Record<string, unknown>;
-  const source = [statement, text, sql].find((each) => typeof each === "string") ?? "";
-  return source.replace(LEADING_COMMENTS, "");
+  return [statement, text, sql].find((each) => typeof each === "string") ?? "";
 }
 
-/** This also removes what only looks like a comment, because it is part of a string. */
-export function withoutComments(sql: string): string {
-  return sql.replaceAll(COMMENT, " ");
+/** True if the text is one statement that can't end its transaction. */
+export function isPlainStatement(sql: Sql): boolean {
+  return !sql.mayHideCommit && PLAIN_STATEMENT.test(onlyStatementOf(sql));
 }
 
-/** True if these arguments of `query` are one statement that can't end its transaction. */
-export function isPlainStatement(args: readonly unknown[]): boolean {
-  return PLAIN_STATEMENT.test(sqlOf(args[0])) && !hasRawSql(args);
+/** Empty unless the text has exactly one statement. */
+export function onlyStatementOf({ statements: [first = "", second] }: Sql): string {
+  return second === undefined ? first : "";
 }
 
-/** True if the statement takes an advisory lock for its session, as Kysely's migrator does. */
-export function takesSessionLock(sql: string): boolean {
-  return /\b(pg_(try_)?advisory_lock(_shared)?|GET_LOCK)\s*\(/i.test(sql);
+/**
+ * True if the statement takes an advisory lock for its session, as Kysely's migrator does. This
+ * searches the whole text, because the call may be in the body of a DO block.
+ */
+export function takesSessionLock({ text }: Sql): boolean {
+  return /\b(pg_(try_)?advisory_lock(_shared)?|GET_LOCK)\s*\(/i.test(text);
 }
 
 /** True if the statement does nothing but release such a lock in PostgreSQL. */
-export function releasesSessionLock(sql: string): boolean {
-  return /^SELECT\s+pg_advisory_unlock\w*\([^()]*\)[\s;]*$/i.test(sql);
+export function releasesSessionLock(sql: Sql): boolean {
+  return /^SELECT\s+pg_advisory_unlock\w*\([^()]*\)[\s;]*$/i.test(onlyStatementOf(sql));
 }
 
 /**

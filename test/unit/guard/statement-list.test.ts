@@ -1,7 +1,9 @@
 import { expect, test } from "vitest";
-import { mysqlStatements, postgresStatements } from "../../../src/guard/statement-list.js";
+import { readMysqlSql } from "../../../src/guard/mysql-sql.js";
+import { readPostgresSql } from "../../../src/guard/postgres-sql.js";
+import type { Sql } from "../../../src/guard/statement-list.js";
 
-const keywords = (statements: readonly string[]): string =>
+const keywords = ({ statements }: Sql): string =>
   statements.flatMap((each) => /^\w+/.exec(each)?.[0] ?? []).join(" ");
 
 test.each([
@@ -18,7 +20,7 @@ test.each([
   ["CREATE FUNCTION f() RETURNS int BEGIN ATOMIC SELECT 1; SELECT 2; END; END", "CREATE SELECT END"],
   ["CREATE PROCEDURE p() BEGIN ATOMIC END; END", "CREATE END"],
 ])("PostgreSQL runs %j as %s", (sql, expected) => {
-  expect(keywords(postgresStatements(sql))).toBe(expected);
+  expect(keywords(readPostgresSql(sql))).toBe(expected);
 });
 
 test.each([
@@ -27,11 +29,55 @@ test.each([
   ["SELECT 1--1; COMMIT", "SELECT COMMIT"],
   ["SELECT 1 -- ; COMMIT\n/* ; COMMIT */", "SELECT"],
 ])("MySQL runs %j as %s", (sql, expected) => {
-  expect(keywords(mysqlStatements(sql))).toBe(expected);
+  expect(keywords(readMysqlSql(sql))).toBe(expected);
 });
 
 test("a file of many megabytes is split", () => {
   const text = "a;".repeat(5_000_000);
-  expect(keywords(postgresStatements(`SELECT '${text}', E'${text}', $$${text}$$; END`))).toBe("SELECT END");
-  expect(keywords(mysqlStatements(`SELECT '${text}'; COMMIT`))).toBe("SELECT COMMIT");
+  expect(keywords(readPostgresSql(`SELECT '${text}', E'${text}', $$${text}$$; END`))).toBe("SELECT END");
+  expect(keywords(readMysqlSql(`SELECT '${text}'; COMMIT`))).toBe("SELECT COMMIT");
 });
+
+function verdictOf({ refusal, mayHideCommit }: Sql): string {
+  if (refusal !== undefined) return "refused";
+  return mayHideCommit ? "doubtful" : "harmless";
+}
+
+test.each([
+  ["ROLLBACK /* only a part */ TO mine", "harmless"],
+  [String.raw`SELECT 'C:\', 'a'; SELECT 1`, "harmless"],
+  ["/* a /* b /* c */ */ SELECT */ END AND CHAIN", "refused"],
+  ["SELECT E'a' -- b\n'\\''; COMMIT; -- '", "refused"],
+  ["CREATE VIEW v AS SELECT begin atomic FROM t; END", "refused"],
+  ["CREATE FUNCTION f(begin atomic) RETURNS int RETURN 1; END", "refused"],
+  [String.raw`SELECT 'a\''; COMMIT; -- '`, "doubtful"],
+])("in PostgreSQL, %j is %s", (sql, expected) => {
+  expect(verdictOf(readPostgresSql(sql))).toBe(expected);
+});
+
+test.each([
+  ["CREATE /*!32302 TEMPORARY */ TABLE t (a int)", "harmless"],
+  ["/*M! SET STATEMENT max_statement_time = 1 FOR */ SELECT /*!50700 1, */ 2", "harmless"],
+  ["IF a THEN UPDATE t SET b = 'commit'; END IF", "harmless"],
+  [String.raw`INSERT INTO t VALUES ('it\'s; about sql_mode')`, "harmless"],
+  ["/*!40000 ALTER TABLE t DISABLE KEYS */", "refused"],
+  ["/*!99999 SELECT */ COMMIT", "refused"],
+  ["SELECT 1 AS [']; COMMIT; -- '", "refused"],
+  ["/* a */ call p()", "doubtful"],
+  ["/*! DO 1; DO 2*/*`*/3; COMMIT", "refused"],
+  ["DO /*! 2 */*3; COMMIT", "doubtful"],
+  ["SET autocommit = 1", "doubtful"],
+  ["/*!80000 */ /*!90000 SELECT */ /*!80000 COMMIT */", "doubtful"],
+  [String.raw`DO 'a\''; SET sql_mode = 'NO_BACKSLASH_ESCAPES'; DO 'b\'; COMMIT; -- '`, "doubtful"],
+])("in MySQL, %j is %s", (sql, expected) => {
+  expect(verdictOf(readMysqlSql(sql))).toBe(expected);
+});
+
+// With a quadratic search, none of these would finish.
+test.each(["/*", "/* */", "/*!", "-- a\n", " ", ";", "$a", "\\", "\\'", "E''\n", "a:", "(", "IF "])(
+  "a long run of %j is read",
+  (part) => {
+    for (const read of [readPostgresSql, readMysqlSql])
+      expect(read(`${part.repeat(300_000)}; SELECT 1`).refusal).toBe(undefined);
+  },
+);
