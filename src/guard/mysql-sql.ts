@@ -39,8 +39,11 @@ const ENDING = String.raw`BEGIN|START|COMMIT|ROLLBACK(?!(\s+WORK)?\s+TO\b)|(CREA
 const ENDING_STATEMENT = new RegExp(String.raw`^(${ENDING})\b`, "i");
 /** CALL and EXECUTE run statements that we can't see. The others commit in some of their forms. */
 const DOUBTFUL = String.raw`CALL|EXECUTE|RESET|INSTALL|UNINSTALL|BACKUP|SET\s+(PASSWORD|DEFAULT\s+ROLE)`;
-/** In MariaDB, a further statement can follow one of these without a semicolon, as in `IF a THEN COMMIT`. */
-const COMPOUND = String.raw`(IF|ELSE|ELSEIF|CASE|WHEN|LOOP|WHILE|REPEAT|FOR|DECLARE|SET\s+STATEMENT)\b|[^\s:]+\s*:`;
+/**
+ * In MariaDB, a further statement can follow one of these without a semicolon, as in `IF a THEN COMMIT`. A
+ * label may come first.
+ */
+const COMPOUND = String.raw`([^\s:]+\s*:\s*)?(IF|ELSE|ELSEIF|CASE|WHEN|BEGIN|LOOP|WHILE|REPEAT|FOR|DECLARE|SET\s+STATEMENT)\b`;
 const MAY_COMMIT = new RegExp(
   String.raw`^((${COMPOUND}).*)?\b(${ENDING}|${DOUBTFUL})\b|^(SET\b|${COMPOUND}).*\bautocommit\b`,
   "is",
@@ -64,14 +67,17 @@ export function readMysqlSql(text: string): Sql {
 
   const statements = statementsUnder("default");
   const otherModes = modesThatDiffer(text);
-  const possible = [statements, ...otherModes.map(statementsUnder)].flat();
+  const possible = statements
+    .concat(...otherModes.map(statementsUnder))
+    .filter((each) => !PLAIN_STATEMENT.test(each));
 
   // Each reading above holds for the whole text. But a server may be recent enough for one comment and too
   // old for the next, and a list may change the mode for its own later statements.
   const mixesVersions = [...versions].filter((version) => version >= FIRST_RECENT_VERSION).length > 1;
-  const mayMixModes = otherModes.length > 0 && /sql_mode/i.test(text) && possible.some(mayAssign);
-  // These three characters either end an executable comment, or begin a comment after a multiplication. Servers
-  // differ on which, if the executable comment contains a semicolon.
+  const mayMixModes =
+    otherModes.length > 0 && /sql_mode/i.test(text) && possible.some((each) => /\bSET\b/i.test(each));
+  // These three characters either end an executable comment, or begin a comment after a multiplication.
+  // Servers differ on which, if the executable comment contains a semicolon.
   const hasUnclearComment = versions.size > 0 && text.includes("*/*");
   const isUnclear = mixesVersions || mayMixModes || hasUnclearComment;
 
@@ -92,10 +98,6 @@ function refusalOf(statements: readonly string[]): string | undefined {
 function modesThatDiffer(text: string): readonly Mode[] {
   if (text.includes('\\"')) return ["NO_BACKSLASH_ESCAPES", "ANSI_QUOTES"];
   return text.includes("\\'") ? ["NO_BACKSLASH_ESCAPES"] : [];
-}
-
-function mayAssign(statement: string): boolean {
-  return !PLAIN_STATEMENT.test(statement) && /\bSET\b/i.test(statement);
 }
 
 function spanAt(text: string, opener: string, start: number, server: Server, mode: Mode): Span {

@@ -37,39 +37,64 @@ export const PLAIN_STATEMENT: RegExp = /^(SELECT|INSERT|UPDATE|DELETE|REPLACE|ME
 
 /**
  * Each statement begins with its first keyword. A comment becomes a space, and a string or a quoted name
- * becomes `''`. Only a plain statement at the end is left as it is, which spares a bulk insert the search for
- * strings. @internal
+ * becomes `''`. Only a plain statement is left as it is, because it may be a bulk insert of many megabytes.
+ *
+ * @internal
  */
-export function splitStatements(text: string, { openers, spanAt }: Lexer): readonly string[] {
+export function splitStatements(text: string, lexer: Lexer): readonly string[] {
   const lastSeparator = text.lastIndexOf(";", text.trimEnd().length - 2);
   const statements: string[] = [];
-  let statement = "";
-  let position = 0;
 
-  while (position < text.length) {
-    const isAtLastStatement = statement === "" && position > lastSeparator;
-    if (isAtLastStatement && PLAIN_STATEMENT.test(text.slice(position).trimStart())) break;
-
-    openers.lastIndex = position;
-    const opener = openers.exec(text);
-    if (opener === null) break;
-    const code = text.slice(position, opener.index);
-    statement += statement === "" ? code.trimStart() : code;
-
-    if (opener[0] === ";") {
-      statements.push(statement);
-      statement = "";
-      position = opener.index + 1;
-    } else {
-      const span = spanAt(opener[0], opener.index);
-      if (span.kind === "quoted") statement += "''";
-      else if (statement !== "") statement += " ";
-      position = span.end;
-    }
+  let start = startOfCode(text, 0, lexer);
+  while (start < text.length) {
+    const isPlain = PLAIN_STATEMENT.test(text.slice(start));
+    const end = isPlain && start > lastSeparator ? text.length : endOfStatement(text, start, lexer);
+    statements.push(isPlain ? text.slice(start, end) : codeBetween(text, start, end, lexer));
+    start = startOfCode(text, end + 1, lexer);
   }
+  return statements.map((each) => each.trimEnd()).filter((each) => each !== "");
+}
 
-  statements.push(statement + text.slice(position));
-  return statements.map((each) => each.trim()).filter((each) => each !== "");
+/** Skips white space and comments. */
+function startOfCode(text: string, from: number, lexer: Lexer): number {
+  let position = from;
+  for (;;) {
+    position = text.length - text.slice(position).trimStart().length;
+    // Nothing that begins with a letter is a comment.
+    if (/^\w/.test(text.slice(position))) return position;
+
+    const opener = nextOpener(text, position, lexer);
+    if (opener?.index !== position || opener[0] === ";") return position;
+    const span = lexer.spanAt(opener[0], position);
+    if (span.kind !== "comment") return position;
+    position = span.end;
+  }
+}
+
+/** The position of the statement's semicolon, or the end of the text. */
+function endOfStatement(text: string, start: number, lexer: Lexer): number {
+  let opener = nextOpener(text, start, lexer);
+  while (opener !== null && opener[0] !== ";")
+    opener = nextOpener(text, lexer.spanAt(opener[0], opener.index).end, lexer);
+  return opener?.index ?? text.length;
+}
+
+function codeBetween(text: string, start: number, end: number, lexer: Lexer): string {
+  let code = "";
+  let position = start;
+  for (;;) {
+    const opener = nextOpener(text, position, lexer);
+    if (opener === null || opener.index >= end) return code + text.slice(position, end);
+
+    const span = lexer.spanAt(opener[0], opener.index);
+    code += text.slice(position, opener.index) + (span.kind === "comment" ? " " : "''");
+    position = span.end;
+  }
+}
+
+function nextOpener(text: string, from: number, { openers }: Lexer): RegExpExecArray | null {
+  openers.lastIndex = from;
+  return openers.exec(text);
 }
 
 /** The end of a string or a name whose content begins at `from`. A doubled quote is content. @internal */
