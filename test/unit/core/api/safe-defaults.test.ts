@@ -230,6 +230,7 @@ describe.each(Object.entries({ ...LOCKS, ...LEADER }))("a function under %s", (_
         yield 1;
       },
     ],
+    ["an array of Kysely's queries", () => [{ toOperationNode: () => undefined, execute: () => undefined }]],
     ["an Observable", () => ({ subscribe: () => undefined, pipe: () => undefined })],
   ])("that returns %s fails", async (_what, job) => {
     const { locker, error, lockedKeys } = await setUp();
@@ -238,6 +239,18 @@ describe.each(Object.entries({ ...LOCKS, ...LEADER }))("a function under %s", (_
       option: "callback",
     });
     expect(await lockedKeys()).toEqual([]);
+  });
+
+  test.each([
+    ["a connection", { execute: () => undefined }],
+    ["an SQL expression", { toOperationNode: () => undefined }],
+    [
+      "an automatic mock",
+      new Proxy({}, { get: (_, name) => (name === "then" ? undefined : () => undefined) }),
+    ],
+  ])("that returns %s succeeds", async (_what, data) => {
+    const { locker, wait } = await setUp();
+    await expect(wait(kind(locker, {}, () => [data])().then(() => "ok"))).resolves.toBe("ok");
   });
 
   test("is told to stop by close, keeps its lock until it has, and then releases it", async () => {
