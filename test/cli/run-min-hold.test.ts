@@ -133,6 +133,43 @@ await describeWithServer("redis-7", "quorum-lock run --min-hold", (server) => {
     expect(await Promise.all(retries)).toEqual(retries.map(() => expect.stringMatching(FAILED_BEFORE)));
   });
 
+  test.for([
+    ["is asked to stop", "", "SIGTERM", FAILED_BEFORE],
+    ["gets Ctrl-C", "", "SIGINT", FAILED_BEFORE],
+    ["has timed out", "--timeout 1s --kill-grace 7s", undefined, FAILED_BEFORE],
+    ["gets SIGHUP", "--ttl 5s", "SIGHUP", /^0$/],
+  ] as const)(
+    "tells a retry the truth while a run that %s goes on",
+    async ([how, more, signal, end], { cli }) => {
+      const key = how.replaceAll(/\W/g, "_");
+      const options = `--key ${key} --min-hold 10m ${more}`.trim();
+      const script =
+        "trap 'echo signalled' TERM INT HUP; echo started; while :; do sleep 0.1; done 2> /dev/null";
+      const first = cli(runArgs(servers, options, ["sh", "-c", script]));
+      await started(first);
+      if (signal !== undefined) first.signal(signal);
+      await waitUntil({ what: "the signal", timeoutMs: 60_000 }, async () =>
+        first.stdout().includes("signalled"),
+      );
+
+      const retry = await endOf(cli(runArgs(servers, options, ["echo", "ran"])));
+      expect(retry).toMatch(end);
+      if (end === FAILED_BEFORE) expect(retry).toMatch(/may still be running.*first check.*release --force/);
+      expect(await leftMs(key)).toBeGreaterThan(480_000);
+    },
+  );
+
+  test.for(["--min-hold 10m", "--wait 0s", "--permits 1"])(
+    "fails inside a run with the same key and %s, and says why",
+    async (more, { cli }) => {
+      const options = `--key own${more.replaceAll(/\W/g, "_")} ${more}`;
+      const inner = [process.execPath, MAIN, ...runArgs(servers, options, ["echo", "ran"])];
+      expect(await endOf(cli(runArgs(servers, options, inner)))).toMatch(
+        /^75 .*held by the quorum-lock run that started this process/,
+      );
+    },
+  );
+
   test("skips in silence beside a live run, and under a hold that records no run", async ({ cli }) => {
     await started(
       cli(runArgs(servers, "--key live --ttl 5s --min-hold 10m", ["sh", "-c", "echo ran; exec sleep 60"])),

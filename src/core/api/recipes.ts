@@ -37,13 +37,15 @@ export interface Recipes {
    *
    * If `work` throws, the locker emits a `CALLBACK_FAILED` warning, steps down, and campaigns again after 1
    * to 2 seconds. The upper bound doubles with each further error, up to 30 seconds. To give up instead,
-   * abort the signal before you throw.
+   * abort the signal with the error, and throw it: `controller.abort(error); throw error`.
    *
-   * Resolves when `work` returns while this process is the leader, or when the signal aborts and `work` has
-   * stopped. Rejects with an error of `work` only if the leader throws it after the signal has aborted or a
-   * drain has begun. Also rejects with `CLOSED`, `SAME_BACKEND`, `INVALID_KEY` or `INVALID_OPTION`, and
-   * with `DEPLOYMENT_MISMATCH` if no server has ever accepted this locker. After a later mismatch, it warns
-   * and goes on campaigning.
+   * Resolves when `work` returns while this process is the leader, or when `work` has ended after an abort or
+   * in a drain. If it ends by throwing, that is a `CALLBACK_FAILED` warning at most. But the call rejects if
+   * `work` has given up, or if its error includes `OUTCOME_UNKNOWN`.
+   *
+   * Also rejects with `CLOSED`, `SAME_BACKEND`, `INVALID_KEY` or `INVALID_OPTION`, and with
+   * `DEPLOYMENT_MISMATCH` if no server has ever accepted this locker. After a later mismatch, it warns and
+   * goes on campaigning.
    *
    * @example
    * ```ts

@@ -2,10 +2,17 @@
 import { LeaseLostError, OutcomeUnknownError, StaleTokenError } from "./errors.js";
 
 /**
+ * The errors that callbacks have thrown after their lease was lost. All copies of this package share the set,
+ * since one may take the lock and another ask about the error.
+ */
+const THROWN_AFTER_LOSS = Symbol.for("quorum-lock.thrown-after-loss");
+const shared = globalThis as { [THROWN_AFTER_LOSS]?: WeakSet<object> };
+
+/**
  * True if `error`, or an error that it wraps, says that the lock was lost. That covers `LEASE_LOST`,
- * `STALE_TOKEN`, and whatever they have caused: Node's `ABORT_ERR`, a guard's `ROLLED_BACK`, or an ORM's
- * wrapper. It follows `cause`, and the `errors` of an `AggregateError`. A lock that `close()` has told its
- * holder to give up counts as lost.
+ * `STALE_TOKEN`, and any object that a callback has thrown after its lease was lost, such as the abort error
+ * of an HTTP client. It follows `cause`, and the `errors` of an `AggregateError`. A lock that `close()` has
+ * told its holder to give up counts as lost.
  *
  * It is false for other rollbacks and aborts, for a lease that you released or that is merely too short, and
  * whenever an `OUTCOME_UNKNOWN` is among the errors, because that needs a check of its own.
@@ -27,11 +34,24 @@ import { LeaseLostError, OutcomeUnknownError, StaleTokenError } from "./errors.j
  * ```
  */
 export function isLockLost(error: unknown): boolean {
-  const errors = errorsIn(error);
-  return errors.some(reportsLoss) && !errors.some((each) => each instanceof OutcomeUnknownError);
+  return errorsIn(error).some(reportsLoss) && !includesUnknownOutcome(error);
+}
+
+/**
+ * Makes {@link isLockLost} true for an error, without changing it. Many client libraries drop the reason of
+ * the signal that has aborted them, so their errors don't show the loss. @internal
+ */
+export function markAsThrownAfterLoss(error: unknown): void {
+  if (typeof error === "object" && error !== null) (shared[THROWN_AFTER_LOSS] ??= new WeakSet()).add(error);
+}
+
+/** True if `error`, or an error that it wraps, is an `OUTCOME_UNKNOWN`. @internal */
+export function includesUnknownOutcome(error: unknown): boolean {
+  return errorsIn(error).some((each) => each instanceof OutcomeUnknownError);
 }
 
 function reportsLoss(error: unknown): boolean {
+  if (shared[THROWN_AFTER_LOSS]?.has(error as object) === true) return true;
   if (error instanceof LeaseLostError) return error.reason !== "released" && error.reason !== "too-short";
   return error instanceof StaleTokenError;
 }

@@ -1,8 +1,8 @@
 // Finding and signalling the processes of a command.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, readFileSync } from "node:fs";
-import { afterEach, expect, test, vi } from "vitest";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { afterEach, describe, expect, test, vi } from "vitest";
 import {
   groupOf,
   livingGroups,
@@ -91,6 +91,45 @@ const UNUSED_PID = 2 ** 30;
 test("another user's group counts as alive even if /proc hides it", () => {
   vi.spyOn(process, "kill").mockImplementation(failWith("EPERM"));
   expect(livingGroups(groupOf(UNUSED_PID))).toEqual([UNUSED_PID]);
+});
+
+describe.runIf(existsSync("/proc/self/stat"))("while processes come and go during a search", () => {
+  const GROUP = { id: UNUSED_PID, startedAt: undefined };
+  type Fate = "ours" | "our zombie" | "another's" | "gone";
+
+  /** Each listing of /proc shows one new process, until `fateOf` has none. */
+  function searchAmong(fateOf: (pid: number) => Fate | undefined): readonly number[] {
+    let listings = 0;
+    const list = (): string[] => (fateOf(listings) === undefined ? [] : [String(listings++)]);
+    vi.mocked(readdirSync).mockImplementation(list as never);
+    vi.mocked(readFileSync).mockImplementation((path) => {
+      const fate = fateOf(Number(String(path).split("/")[2]));
+      if (fate === "gone") return failWith("ENOENT")();
+      const session = fate === "another's" ? 1 : UNUSED_PID;
+      return `1 (sh) ${fate === "our zombie" ? "Z" : "S"} 1 ${session} ${session} ${"0 ".repeat(13)}1 0 1`;
+    });
+    return livingGroups(GROUP);
+  }
+
+  test.each<readonly Fate[]>([
+    ["gone", "ours"],
+    ["our zombie", "ours"],
+    ["another's", "gone", "our zombie", "ours"],
+  ])("finds what a launcher has started: %s, %s", (...fates) => {
+    expect(searchAmong((pid) => fates[pid])).toEqual([UNUSED_PID]);
+  });
+
+  test("a command that keeps starting processes counts as alive", () => {
+    expect(searchAmong(() => "our zombie")).toEqual([UNUSED_PID]);
+  });
+
+  test.each<Fate>(["another's", "gone"])("processes that are always %s keep nobody waiting", (fate) => {
+    expect(searchAmong(() => fate)).toEqual([]);
+  });
+
+  test("nor does a zombie that is never reaped", () => {
+    expect(searchAmong((pid) => (pid === 0 ? "our zombie" : "another's"))).toEqual([]);
+  });
 });
 
 test("the supervisor sends nothing to the ids of a command that has exited, since they may be reused", async () => {

@@ -118,3 +118,13 @@ test("a handler answers the refusal of a guard of another copy", () => {
     status: 412,
   });
 });
+
+test("one copy knows that the callback of another has thrown after a loss", async () => {
+  const locker = theirs.createLocker({ backends: [theirMemory()] });
+  locker.on("warning", () => undefined);
+  const outcome = locker.withLock("key", () => {
+    void locker.close();
+    throw new Error("canceled");
+  });
+  await expect(outcome).rejects.toSatisfy(ours.isLockLost);
+});

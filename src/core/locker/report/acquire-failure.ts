@@ -20,16 +20,6 @@ export interface AcquireFailure extends AcquireFailureData {
   readonly error: LockHeldError | NoQuorumError | QuarantinedError;
 }
 
-/**
- * The result of a try method. An outage is rethrown, so that a caller can't mistake it for another holder.
- */
-export function unlessHeld<T>(acquiring: Promise<T>): Promise<T | undefined> {
-  return acquiring.catch((error: unknown) => {
-    if (error instanceof LockHeldError) return undefined;
-    throw error;
-  });
-}
-
 /** True for `LOCK_HELD`, `NO_QUORUM` and `QUARANTINED`, which a later attempt may get past. */
 export function mayPass(error: unknown): boolean {
   return acquireFailureOf(error) !== undefined;

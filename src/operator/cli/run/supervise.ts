@@ -41,6 +41,8 @@ export interface Supervised {
   readonly untilExpiry: string;
   /** How long the command may run; undefined for no limit. */
   readonly timeoutMs: number | undefined;
+  /** Called, perhaps repeatedly, once the command is asked to stop, and so can no longer succeed. */
+  readonly onStopping: () => void;
 }
 
 /** Why the command is being terminated. */
@@ -141,7 +143,7 @@ export class Supervisor implements WatchdogEvents {
     if (signal === PAUSE_SIGNAL) return printError(PAUSE_REFUSED);
     if (ENDING_SIGNALS.includes(signal) && this.#isWaitingAfterSuccess()) return this.#stopWaiting(signal);
 
-    this.#isAskedToStop ||= STOPPING_SIGNALS.includes(signal);
+    if (STOPPING_SIGNALS.includes(signal)) this.#noteStop();
     this.#wasHungUp ||= signal === "SIGHUP";
     if (signal === "SIGINT") return this.#handleCtrlC();
 
@@ -149,9 +151,14 @@ export class Supervisor implements WatchdogEvents {
     else if (this.#exitCode === undefined) this.#parts.command.signal(signal);
   }
 
+  #noteStop(): void {
+    this.#isAskedToStop = true;
+    if (!this.#hasSucceeded) this.#parts.onStopping();
+  }
+
   #handleExit(exitCode: number): void {
     // If this process was stalled, the watchdog may have sent SIGTERM without our knowing yet.
-    const wasLeftAlone = !this.#isAskedToStop && this.#termination === undefined && !this.#isLosingLock();
+    const wasLeftAlone = !this.#isAskedToStop && !this.#isLosingLock();
     this.#exitCode = exitCode;
     this.#hasSucceeded = exitCode === 0 && wasLeftAlone;
 
@@ -280,6 +287,7 @@ export class Supervisor implements WatchdogEvents {
     this.#termination = { cause, killAt };
     if (askedBy === "us") terminateAll(this.#group);
     this.#updateWatchdog();
+    this.#noteStop();
     // Print last. Writing blocks if nobody reads stderr, and that must not delay the signals.
     printError(this.#terminationText(cause));
   }

@@ -1,6 +1,6 @@
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { memory } from "../../../../src/backends/memory.js";
 import { memoryGuard } from "../../../../src/guard/memory.js";
 import {
@@ -11,6 +11,8 @@ import {
   OutcomeUnknownError,
   RolledBackError,
   StaleTokenError,
+  type Lease,
+  type Locker,
 } from "../../../../src/index.js";
 import { loseLease } from "../../../../src/testing/index.js";
 
@@ -61,4 +63,49 @@ test("a loss shows even if the signal had already aborted for a timeout", async 
     memoryGuard().check(lease);
   });
   await expect(outcome).rejects.toSatisfy(isLockLost);
+});
+
+type Callback = (lease: Pick<Lease, "signal" | "remainingMs" | "assertHeld">) => Promise<never>;
+
+describe.each<[string, (locker: Locker, callback: Callback) => Promise<unknown>]>([
+  ["a lock", (locker, callback) => locker.withLock("k", callback)],
+  ["several keys", (locker, callback) => locker.withLock(["a", "b"], callback)],
+  ["a permit", (locker, callback) => locker.semaphore("k", { permits: 2 }).withPermit(callback)],
+  ["a reader", (locker, callback) => locker.readWriteLock("k").withRead(callback)],
+  ["a writer", (locker, callback) => locker.readWriteLock("k").withWrite(callback)],
+])("what the callback of %s throws", (_, call) => {
+  /** Resolves to what `isLockLost` says of the very error that was thrown after `before`. */
+  async function verdict(
+    before: (lease: Lease, locker: Locker) => unknown,
+    thrown: unknown,
+  ): Promise<boolean> {
+    await using locker = createLocker({ backends: [memory()] });
+    locker.on("warning", () => undefined);
+    const outcome = call(locker, async (lease) => {
+      await before(lease as Lease, locker);
+      throw thrown;
+    });
+    await expect(outcome).rejects.toBe(thrown);
+    return isLockLost(thrown);
+  }
+  const canceled = (): Error => Object.freeze(new Error("canceled"));
+
+  test("says that the lock was lost, if it was", async () => {
+    expect(await verdict(loseLease, canceled())).toBe(true);
+    expect(await verdict((_lease, locker) => void locker.close(), canceled())).toBe(true);
+    expect(await verdict(() => undefined, canceled())).toBe(false);
+  });
+
+  test("doesn't if it is a string, or includes an unknown outcome", async () => {
+    expect(await verdict(loseLease, "canceled")).toBe(false);
+    expect(await verdict(loseLease, wrapped(new OutcomeUnknownError("k")))).toBe(false);
+  });
+});
+
+test("a callback's own release is no loss", async () => {
+  await using locker = createLocker({ backends: [memory()] });
+  const outcome = locker.withLock("k", (lease) =>
+    lease.release().then(() => Promise.reject(new Error("no"))),
+  );
+  await expect(outcome).rejects.not.toSatisfy(isLockLost);
 });

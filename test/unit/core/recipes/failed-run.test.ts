@@ -96,6 +96,34 @@ test("a server whose clock is read a little early doesn't make a killed run look
   expect(await stage.wait(found)).toBeDefined();
 });
 
+describe("on a store that restarts its TTLs", () => {
+  const LIKE_ETCD = { restartsTtls: true };
+
+  test.each([0, 1_000, 5_000])("an election that adds %i ms doesn't revive a killed run", async (addedMs) => {
+    const { stage, find, kill } = await startedRun(DEFAULT_TTL, LIKE_ETCD);
+    kill();
+    const found = find();
+    await stage.time.advance(14_000);
+    stage.aheadMs.fill(-14_000 - addedMs);
+    expect(await stage.wait(found)).toBeDefined();
+  });
+
+  test("a live run is skipped after its second renewal", async () => {
+    const { stage, find } = await startedRun(DEFAULT_TTL, LIKE_ETCD);
+    const found = find();
+    expect(await stage.lasting(found)).toBeLessThan(22_000);
+    expect(await found).toBeUndefined();
+  });
+
+  test("a success is skipped at once, even if it came after the hold", async () => {
+    const { stage, run, find } = await startedRun({ minHoldMs: 2_000, ...DEFAULT_TTL }, LIKE_ETCD);
+    await stage.time.advance(3_000);
+    await stage.wait(run.recordSuccess());
+    const found = find();
+    expect([await stage.lasting(found), await found]).toEqual([0, undefined]);
+  });
+});
+
 test("an outage that outlasts the record is reported", async () => {
   const { stage, late, find } = await startedRun(DEFAULT_TTL);
   const found = find();

@@ -1,6 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { OutcomeUnknownError, RolledBackError } from "../../../../src/core/errors/errors.js";
 import type { Lease, QuorumLockError } from "../../../../src/index.js";
+import { loseLease } from "../../../../src/testing/index.js";
 import { createStage, startedClient, startedStage, type Client, type Stage } from "../locker/stage.js";
 
 interface Candidate extends Client {
@@ -214,15 +215,37 @@ describe("a leader", () => {
     await expect(stage.wait(led)).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
   });
 
-  test("rejects with an error that is thrown after the signal has aborted", async () => {
+  test.for(["a plain abort", "an abort with a reason", "a drain", "a loss and a drain"])(
+    "warns of an error that is thrown after %s, and doesn't campaign again",
+    async (how) => {
+      const { stage, locker, events } = await startedStage();
+      const [stop, error] = [new AbortController(), new RangeError("canceled")];
+      let terms = 0;
+      const led = locker.runAsLeader("a", { signal: stop.signal }, async (lease) => {
+        terms++;
+        if (how.includes("loss")) await loseLease(lease);
+        if (how.includes("drain")) void locker.close({ drainMs: 10_000 });
+        else stop.abort(how.includes("reason") ? new Error("SIGTERM") : undefined);
+        throw error;
+      });
+      await stage.wait(led);
+      expect(events("warning")).toContainEqual(expect.objectContaining({ code: "CALLBACK_FAILED", error }));
+      expect([terms, await stage.owners("a")]).toEqual([1, [undefined, undefined, undefined]]);
+    },
+  );
+
+  test.for<[string, (reason: Error) => Error]>([
+    ["wraps the error with which it has given up", (cause) => new Error("cannot lead", { cause })],
+    ["includes an unknown outcome", () => new AggregateError([new OutcomeUnknownError("a")])],
+  ])("rejects after a stop with an error that %s", async ([, errorFor]) => {
     const { stage, locker } = await startedStage();
-    const stop = new AbortController();
+    const [stop, reason] = [new AbortController(), new Error("the API key is wrong")];
+    const error = errorFor(reason);
     const led = locker.runAsLeader("a", { signal: stop.signal }, () => {
-      stop.abort();
-      throw new RangeError("broken");
+      stop.abort(reason);
+      throw error;
     });
-    expect(await stage.error(led)).toMatchObject({ message: "broken" });
-    expect(await stage.owners("a")).toEqual([undefined, undefined, undefined]);
+    expect(await stage.error(led)).toBe(error);
   });
 
   test.for([

@@ -4,7 +4,7 @@ import { resolveAcquire } from "../../../../src/core/options/calls.js";
 import { findFailedRun } from "../../../../src/core/recipes/failed-run.js";
 import { RecordedRun } from "../../../../src/core/recipes/recorded-run.js";
 import type { Locker } from "../../../../src/index.js";
-import { startedClient, startedStage } from "../locker/stage.js";
+import { createStage, startedClient } from "../locker/stage.js";
 
 export const RUN_OPTIONS = { ttlMs: 5_000, maxValidityMs: 30_000 };
 
@@ -14,8 +14,10 @@ export function runOn(locker: Locker, { minHoldMs = 600_000, ttlMs = RUN_OPTIONS
   return new RecordedRun(engine, "k", { ...options, minHoldMs });
 }
 
-export async function startedRun(times?: Parameters<typeof runOn>[1]) {
-  const { stage, locker, links } = await startedStage(RUN_OPTIONS);
+export async function startedRun(times?: Parameters<typeof runOn>[1], { restartsTtls = false } = {}) {
+  const stage = createStage();
+  for (const { capabilities } of stage.memoryBackends) Object.assign(capabilities, { restartsTtls });
+  const { locker, links } = await startedClient(stage, RUN_OPTIONS);
   const late = await startedClient(stage, RUN_OPTIONS);
   const run = runOn(locker, times);
   const held = await stage.wait(run.start());
