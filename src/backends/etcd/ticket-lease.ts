@@ -1,5 +1,5 @@
 /**
- * The etcd lease that all tickets of a session share. It is kept alive while they wait, which costs no disk
+ * An etcd lease that the tickets of a session share. It is kept alive while they wait, which costs no disk
  * write.
  */
 import type { Leases } from "./leases.js";
@@ -13,6 +13,8 @@ const RENEW_AFTER_MS = TICKET_LEASE_MS - 3_000;
 const REPLACE_AFTER_MS = TICKET_LEASE_MS - 1_000;
 
 export class TicketLease {
+  /** How many waiters put their tickets on this lease. */
+  users = 0;
   readonly #leases;
   #current: { readonly id: Promise<string>; renewedAtMs: number } | undefined;
 

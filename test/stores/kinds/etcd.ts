@@ -106,6 +106,7 @@ const newest: Store = {
 export const stores: readonly Store[] = [
   { ...newest, isCore: true },
   { ...newest, server: "etcd-3.4", lists: ["conformance", "faults"], only: "the server" },
+  { ...newest, server: "etcd-forky", lists: ["conformance", "faults"], only: "the server" },
 ];
 
 export const optionTable: OptionTable = {
