@@ -161,14 +161,6 @@ export function throwIfInterrupted(
   if (signal?.aborted === true) throw new AbortedError(key, signal.reason);
 }
 
-/** Settles like the promise, or resolves to undefined after `withinMs`. */
-export function orTimeout<T>(system: System, withinMs: number, promise: Promise<T>): Promise<T | undefined> {
-  return new Promise((resolve, reject) => {
-    const timer = system.startTimer("work", withinMs, () => resolve(undefined));
-    promise.then(resolve, reject).finally(() => system.cancelTimer(timer));
-  });
-}
-
 type Timers = Pick<System, "startTimer" | "cancelTimer">;
 
 /**
@@ -199,8 +191,8 @@ export function sleep(
 }
 
 /**
- * Like {@link orTimeout}, but also resolves to undefined on an interruption. `withinMs` may be Infinity, or a
- * function as in {@link sleep}.
+ * Settles like the promise, or resolves to undefined after `withinMs` or on an interruption. `withinMs` may
+ * be Infinity, or a function as in {@link sleep}.
  */
 export async function within<T>(
   system: Timers,
@@ -208,10 +200,30 @@ export async function within<T>(
   interruption: Interruption,
   promise: Promise<T>,
 ): Promise<T | undefined> {
+  const settled = onceSettled(promise);
+  await sleep(system, withinMs, anyOf(settled, interruption));
+  return settled.interrupted() ? promise : undefined;
+}
+
+/** Like {@link within}, for a wait that can't be interrupted. */
+export function orTimeout<T>(system: Timers, withinMs: number, promise: Promise<T>): Promise<T | undefined> {
+  return within(system, withinMs, NEVER, promise);
+}
+
+const settlements = new WeakMap<Promise<unknown>, Interruption>();
+
+/**
+ * Interrupts when the promise has settled. All waits for one promise share a single reaction, because a
+ * reaction can't be removed, and keeps its caller's async context alive. Suppose one reader waits an hour for
+ * a writer, and thousands of requests follow that wait for a moment each. All of them would stay in memory.
+ */
+export function onceSettled(promise: Promise<unknown>): Interruption {
+  const known = settlements.get(promise);
+  if (known !== undefined) return known;
+
   const settled = createInterruption();
   const settle = (): void => settled.interrupt();
   promise.then(settle, settle);
-
-  await sleep(system, withinMs, anyOf(settled, interruption));
-  return settled.interrupted() ? promise : undefined;
+  settlements.set(promise, settled);
+  return settled;
 }

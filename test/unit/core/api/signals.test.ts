@@ -1,4 +1,5 @@
 /** Node reports more than ten listeners on one signal as a memory leak, on stderr. */
+import { AsyncLocalStorage } from "node:async_hooks";
 import { getEventListeners } from "node:events";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
@@ -68,6 +69,44 @@ test.each<[string, (from: Locker, to: Locker, job: (lease: WithSignal) => void) 
   await stage.wait(run(from.locker, to.locker, job));
   expect(kept).toHaveLength(1);
   expect(await isCollected(kept)).toBe(true);
+});
+
+test.each<[string, (locker: Locker, options: { waitMs: number; signal?: AbortSignal }) => Promise<unknown>]>([
+  ["a lock", (locker, options) => locker.withLock("data", options, () => undefined)],
+  ["several keys", (locker, options) => locker.withLock(["data", "other"], options, () => undefined)],
+  [
+    "a permit",
+    (locker, options) => locker.semaphore("data", { permits: 1 }).withPermit(options, () => undefined),
+  ],
+  ["a read", (locker, options) => locker.readWriteLock("data").withRead(options, () => undefined)],
+  ["a write", (locker, options) => locker.readWriteLock("data").withWrite(options, () => undefined)],
+])("callers that give up behind a long wait leave no async context behind: %s", async (_, call) => {
+  const { stage, locker: holder } = await startedStage();
+  const { locker } = await startedClient(stage);
+  await stage.wait(holder.semaphore("data", { permits: 1 }).acquire());
+  void holder.readWriteLock("data").withWrite(() => new Promise(() => undefined));
+  await stage.time.advance(100);
+  void call(locker, { waitMs: 3_600_000 });
+  await stage.time.advance(1_000);
+
+  const storage = new AsyncLocalStorage<object>();
+  const kept: WeakRef<object>[] = [];
+  async function request(): Promise<void> {
+    const [context, hangUp] = [{}, new AbortController()];
+    kept.push(new WeakRef(context));
+    const failed = storage.run(context, () =>
+      call(locker, { waitMs: 10_000, signal: hangUp.signal }).catch(() => undefined),
+    );
+    await stage.time.advance(10);
+    hangUp.abort();
+    await stage.wait(failed);
+  }
+  for (let i = 0; i < MANY; i++) await request();
+  await stage.time.advance(20_000);
+
+  // The first follower's reaction serves them all, and the latest caller may be remembered.
+  expect(await isCollected(kept.slice(1, -1))).toBe(true);
+  storage.disable();
 });
 
 /**
