@@ -1,6 +1,7 @@
 /** More concurrent calls than the backends can answer within one deadline. */
 import { describe, expect, test } from "vitest";
 import { USUAL_LIMIT } from "../../../../../src/core/tuning/constants.js";
+import { AttemptQueue } from "../../../../../src/core/locker/wait/attempt-queue.js";
 import { createStage, startedClient, type Client } from "../stage.js";
 
 const CALLS = 4 * USUAL_LIMIT;
@@ -82,6 +83,27 @@ describe("a burst of calls", () => {
     await stage.wait(calls);
 
     expect(await stage.lasting(client.locker.acquire("next"))).toBeLessThan(100);
+  });
+
+  test.each([
+    { quietly: "without calls", everyMs: Infinity },
+    { quietly: "with one call at a time", everyMs: 600 },
+    { quietly: "with calls that always overlap", everyMs: 200 },
+  ])("is served at once after a stall and some quiet seconds $quietly", async ({ everyMs }) => {
+    const { stage, client } = await slowStage(300);
+    const lock = (key: string) => client.locker.acquire(key, { waitMs: 1_000 }).catch(() => undefined);
+    await stage.wait(lock("warm"));
+    const stalled = lock("stalled");
+    await stage.time.advance(20);
+    client.process.stall(1_750);
+    await stage.wait(stalled);
+
+    for (let ms = 0; ms < 10_000; ms += everyMs) {
+      if (everyMs < Infinity) void lock(`quiet-${ms}`);
+      await stage.time.advance(Math.min(everyMs, 10_000));
+    }
+    const calls = Array.from({ length: 100 }, (_, i) => lock(`key-${i}`));
+    expect(await stage.lasting(Promise.all(calls))).toBeLessThan(2 * 300);
   });
 
   test("retries at a bounded rate while the backend refuses connections, and succeeds when it returns", async () => {
@@ -228,4 +250,25 @@ test("a waiter that never gets a slot sends nothing", async () => {
   await stage.error(client.locker.acquire("key", { waitMs: 5_000, signal: controller.signal }));
   await stage.time.advance(10);
   expect(link.calls).toEqual(before);
+});
+
+test("a pause between two attempts in an overload is no quiet time", async () => {
+  const { time } = createStage();
+  const system = time.process();
+  const queue = new AttemptQueue(system, {
+    quorumDelay: () => ({ delayMs: 4_000, queueMs: 4_000 }),
+    quorumLatencyMs: () => 4_000,
+    isQuorumSilent: () => false,
+  });
+  // The first attempt lowers the limit to one, and the second far enough for the longest pause.
+  for (let i = 0; i < 2; i++) {
+    queue.tryEnter();
+    const leave = queue.start(system.now(), 10_000);
+    await time.advance(4_000);
+    leave();
+  }
+
+  await time.advance(6_000);
+  expect([queue.tryEnter(), queue.tryEnter()]).toEqual([true, false]);
+  queue.stop();
 });
