@@ -44,10 +44,15 @@ const DOUBTFUL = String.raw`CALL|EXECUTE|RESET|INSTALL|UNINSTALL|BACKUP|SET\s+(P
  * label may come first.
  */
 const COMPOUND = String.raw`([^\s:]+\s*:\s*)?(IF|ELSE|ELSEIF|CASE|WHEN|BEGIN|LOOP|WHILE|REPEAT|FOR|DECLARE|SET\s+STATEMENT)\b`;
+/** The splitter blanks a quoted name, so any of those may be this variable. */
+const AUTOCOMMIT = String.raw`\bautocommit\b|''\s*:?=`;
 const MAY_COMMIT = new RegExp(
-  String.raw`^((${COMPOUND}).*)?\b(${ENDING}|${DOUBTFUL})\b|^(SET\b|${COMPOUND}).*\bautocommit\b`,
+  String.raw`^((${COMPOUND}).*)?\b(${ENDING}|${DOUBTFUL})\b|^(SET\b|${COMPOUND}).*(${AUTOCOMMIT})`,
   "is",
 );
+/** A text without any of these words can't commit, wherever its strings and comments are. */
+const TELLING_WORD =
+  /(?<![a-z_])(BEGIN|START|COMMIT|ROLLBACK|CREATE|DROP|ALTER|RENAME|TRUNCATE|LOCK|GRANT|REVOKE|ANALYZE|CHECK|OPTIMIZE|REPAIR|FLUSH|CACHE|LOAD|CALL|EXECUTE|RESET|INSTALL|UNINSTALL|BACKUP|PASSWORD|ROLE|AUTOCOMMIT)\b/i;
 
 /** Two dashes only begin a comment before a space or a control character. Brackets quote in MSSQL mode. */
 const OPENERS = /[;'"`[]|(?:#|--(?![!-~\u0080-\uffff]))[^\n]*|\/\*(?:M?!(?:\d{5,6})?)?|\*\/(?!\*)/g;
@@ -55,34 +60,64 @@ const EXECUTABLE_COMMENT = /\/\*M?!(?:\d{5,6})?/g;
 
 /** @internal */
 export function readMysqlSql(text: string): Sql {
-  const versions = new Set(Array.from(text.matchAll(EXECUTABLE_COMMENT), ([opener]) => versionOf(opener)));
-  const servers = versions.size === 0 ? [ANY_SERVER] : SERVERS;
-  const statementsUnder = (mode: Mode): readonly string[] =>
-    servers.flatMap((server) =>
-      splitStatements(text, {
-        openers: OPENERS,
-        spanAt: (opener, start) => spanAt(text, opener, start, server, mode),
-      }),
-    );
+  const openers = new Set(text.match(EXECUTABLE_COMMENT));
+  // All servers read the comments of an ordinary dump alike, and each further reading blocks the event loop.
+  const servers = [...openers].some(dependsOnServer) ? SERVERS : [ANY_SERVER];
+  const statements = servers.flatMap((server) => statementsIn(text, server, "default"));
 
-  const statements = statementsUnder("default");
-  const otherModes = modesThatDiffer(text);
-  const possible = statements
-    .concat(...otherModes.map(statementsUnder))
-    .filter((each) => !PLAIN_STATEMENT.test(each));
+  const mayHideCommit = TELLING_WORD.test(text) && mayCommit(text, { statements, openers, servers });
+  return { text, statements, refusal: refusalOf(statements), mayHideCommit };
+}
 
-  // Each reading above holds for the whole text. But a server may be recent enough for one comment and too
-  // old for the next, and a list may change the mode for its own later statements.
-  const mixesVersions = [...versions].filter((version) => version >= FIRST_RECENT_VERSION).length > 1;
-  const mayMixModes =
-    otherModes.length > 0 && /sql_mode/i.test(text) && possible.some((each) => /\bSET\b/i.test(each));
+/** A text under the default mode, and what else its meaning depends on. */
+interface Reading {
+  readonly statements: readonly string[];
+  /** Of its executable comments. */
+  readonly openers: ReadonlySet<string>;
+  readonly servers: readonly Server[];
+}
+
+function mayCommit(text: string, { statements, openers, servers }: Reading): boolean {
+  // Each reading holds for the whole text. But a server may be recent enough for one comment and too old for
+  // the next.
+  const versions = new Set([...openers].map(versionOf));
+  if ([...versions].filter((version) => version >= FIRST_RECENT_VERSION).length > 1) return true;
   // These three characters either end an executable comment, or begin a comment after a multiplication.
   // Servers differ on which, if the executable comment contains a semicolon.
-  const hasUnclearComment = versions.size > 0 && text.includes("*/*");
-  const isUnclear = mixesVersions || mayMixModes || hasUnclearComment;
+  if (openers.size > 0 && text.includes("*/*")) return true;
 
-  const mayHideCommit = isUnclear || possible.some((each) => MAY_COMMIT.test(each));
-  return { text, statements, refusal: refusalOf(statements), mayHideCommit };
+  // A list may also change the mode for its own later statements.
+  const otherModes = modesThatDiffer(text);
+  const mayMixModes = otherModes.length > 0 && /sql_mode/i.test(text);
+  const isDoubtful = (statement: string): boolean =>
+    !PLAIN_STATEMENT.test(statement) &&
+    (MAY_COMMIT.test(statement) || (mayMixModes && /\bSET\b/i.test(statement)));
+
+  if (statements.some(isDoubtful)) return true;
+  return otherModes.some((mode) =>
+    servers.some((server) => statementsIn(text, server, mode).some(isDoubtful)),
+  );
+}
+
+/**
+ * Under another mode, `'it\'s late; check the oven'` ends with a statement that begins with CHECK. But its
+ * quote is never closed, so no server would run it, and it is left out.
+ */
+function statementsIn(text: string, server: Server, mode: Mode): readonly string[] {
+  let endsInQuote = false;
+  const statements = splitStatements(text, {
+    openers: OPENERS,
+    spanAt(opener, start) {
+      const span = spanAt(text, opener, start, server, mode);
+      endsInQuote ||= span.end === Infinity;
+      return span;
+    },
+  });
+  return endsInQuote && mode !== "default" ? statements.slice(0, -1) : statements;
+}
+
+function dependsOnServer(opener: string): boolean {
+  return opener.startsWith("/*M") || versionOf(opener) >= FIRST_RECENT_VERSION;
 }
 
 function refusalOf(statements: readonly string[]): string | undefined {

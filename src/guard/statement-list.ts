@@ -28,7 +28,7 @@ interface Lexer {
 /** A part of the text in which a semicolon or a keyword means nothing. @internal */
 export interface Span {
   readonly kind: "comment" | "quoted";
-  /** The position after its last character. */
+  /** The position after its last character. Infinity for a quote that is never closed. */
   readonly end: number;
 }
 
@@ -102,7 +102,7 @@ export function endOfQuoted(text: string, from: number, quote: string, hasEscape
   let position = from;
   for (;;) {
     const found = text.indexOf(quote, position);
-    if (found === -1) return text.length;
+    if (found === -1) return Infinity;
 
     if (hasEscapes && isEscaped(text, found)) position = found + 1;
     else if (text[found + 1] === quote) position = found + 2;
