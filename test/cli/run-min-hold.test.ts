@@ -159,6 +159,15 @@ await describeWithServer("redis-7", "quorum-lock run --min-hold", (server) => {
     },
   );
 
+  test("fails a retry while a run is terminating what its command has left", async ({ cli }) => {
+    const options = "--key lingering --min-hold 10m --timeout 1s --kill-grace 7s";
+    const script = "(trap 'echo signalled' TERM; while :; do sleep 0.1; done 2> /dev/null) &";
+    const first = cli(runArgs(servers, options, ["sh", "-c", script]));
+    await started(first);
+    expect(await endOf(cli(["inspect", "lingering", ...backendsOf(servers)]))).toMatch(/job\s+has\s+failed/);
+    expect(await first.exited).toBe(74);
+  });
+
   test.for(["--min-hold 10m", "--wait 0s", "--permits 1"])(
     "fails inside a run with the same key and %s, and says why",
     async (more, { cli }) => {

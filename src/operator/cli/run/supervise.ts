@@ -41,7 +41,7 @@ export interface Supervised {
   readonly untilExpiry: string;
   /** How long the command may run; undefined for no limit. */
   readonly timeoutMs: number | undefined;
-  /** Called, perhaps repeatedly, once the command is asked to stop, and so can no longer succeed. */
+  /** Called, perhaps repeatedly, once the command is asked to stop, so that the run can no longer succeed. */
   readonly onStopping: () => void;
 }
 
@@ -153,7 +153,8 @@ export class Supervisor implements WatchdogEvents {
 
   #noteStop(): void {
     this.#isAskedToStop = true;
-    if (!this.#hasSucceeded) this.#parts.onStopping();
+    // After a success, the run only fails if processes that the command has left must be terminated.
+    if (!this.#hasSucceeded || this.#termination !== undefined) this.#parts.onStopping();
   }
 
   #handleExit(exitCode: number): void {

@@ -100,12 +100,13 @@ describe("on a store that restarts its TTLs", () => {
   const LIKE_ETCD = { restartsTtls: true };
 
   test.each([0, 1_000, 5_000])("an election that adds %i ms doesn't revive a killed run", async (addedMs) => {
-    const { stage, find, kill } = await startedRun(DEFAULT_TTL, LIKE_ETCD);
+    const { stage, late, find, kill } = await startedRun(DEFAULT_TTL, LIKE_ETCD);
     kill();
     const found = find();
     await stage.time.advance(14_000);
     stage.aheadMs.fill(-14_000 - addedMs);
-    expect(await stage.wait(found)).toBeDefined();
+    const { job } = await stage.wait(late.locker.admin.inspect("k"));
+    expect([job, await stage.wait(found)]).toEqual(["running", expect.anything()]);
   });
 
   test("a live run is skipped after its second renewal", async () => {
