@@ -90,7 +90,7 @@ test("a short lock is released while one server is down", async () => {
 
 // Random scenarios rarely have several waiters on servers like Redis, memcached and etcd.
 test("the properties hold for a busy key if its waiters only use one server's queue", async () => {
-  const servers = [{ kind: "scripted" }, { kind: "compare-and-swap" }, { kind: "costly queue" }] as const;
+  const servers = [{ kind: "scripted" }, { kind: "compare-and-swap" }, { kind: "durable" }] as const;
   const fault = fc.record({
     fault: fc.constantFrom("crash", "data loss", "freeze"),
     servers: fc.tuple(fc.nat(2)),

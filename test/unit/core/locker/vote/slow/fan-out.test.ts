@@ -7,6 +7,7 @@ import { createStage, startedClient, type Client, type ClientOptions, type Stage
 
 const [REDIS, MEMCACHED, ETCD] = [0, 1, 2];
 const WORK_MS = 20;
+const FAR_HOPS_MS = [20, 20, 25];
 
 interface Fleet {
   readonly stage: Stage;
@@ -14,7 +15,7 @@ interface Fleet {
 }
 
 async function startFleet(options: ClientOptions = {}, hopsMs = [0.3, 0.5, 3]): Promise<Fleet> {
-  const stage = createStage({ polled: [MEMCACHED], costly: [ETCD] });
+  const stage = createStage({ polled: [MEMCACHED], durable: [ETCD] });
   const hosts: Client[] = [];
   while (hosts.length < 4) {
     const host = await startedClient(stage, { fanOut: "auto", ttlMs: 30_000, ...options });
@@ -86,6 +87,14 @@ describe("while a cheap queue keeps the order", () => {
     expect(await ticketsAfter(await startFleet(), forMs)).toEqual([3, 0, 0]);
   });
 
+  test("the costly one has no tickets either if all backends are far away", async () => {
+    expect(await ticketsAfter(await startFleet({}, FAR_HOPS_MS), 500)).toEqual([3, 0, 0]);
+  });
+
+  test("hosts that are far from all backends are served in order", async () => {
+    expect((await contend(await startFleet({}, FAR_HOPS_MS))).overtakenBy).toBeLessThanOrEqual(3);
+  });
+
   test("most handovers do without the slow backend", async () => {
     const fleet = await startFleet();
     const before = acquiresOn(fleet, ETCD);
@@ -117,16 +126,13 @@ describe("while a cheap queue keeps the order", () => {
   });
 });
 
-describe.for<[string, ClientOptions, number[] | undefined]>([
-  ['fanOut is "all"', { fanOut: "all" }, undefined],
-  ["the backends are far away", {}, [20, 20, 25]],
-])("if %s", ([, options, hopsMs]) => {
+describe('if fanOut is "all"', () => {
   test("waiters join every queue", async () => {
-    expect(await ticketsAfter(await startFleet(options, hopsMs), 500)).toEqual([3, 0, 3]);
+    expect(await ticketsAfter(await startFleet({ fanOut: "all" }), 500)).toEqual([3, 0, 3]);
   });
 
   test("they are served in order", async () => {
-    expect((await contend(await startFleet(options, hopsMs))).overtakenBy).toBeLessThanOrEqual(3);
+    expect((await contend(await startFleet({ fanOut: "all" }))).overtakenBy).toBeLessThanOrEqual(3);
   });
 });
 
