@@ -50,8 +50,8 @@ export const HEALTH_BUGS: Readonly<Record<string, Edit & { readonly test: string
   },
   "a call that resolves counts as a reply": {
     file: "src/core/locker/endpoint/endpoint",
-    find: "if (reply !== undefined) this",
-    put: "this",
+    find: "if (reply === undefined) this",
+    put: "if (false) this",
     test: "no sign of life",
   },
 };
