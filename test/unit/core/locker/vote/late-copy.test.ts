@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 import { createStage } from "../stage.js";
 import { hedgingClient, holding } from "./hedging-client.js";
 
-/** Which backends have a lock after 20 ms, if the last one is volatile, and so slow that it would be spared. */
+/** Which backends have a lock after 20 ms, if the last one is volatile, and slow enough to be spared. */
 async function holdersBesideSlowBackend(servers: {
   readonly durable: readonly number[];
 }): Promise<boolean[]> {

@@ -1,4 +1,4 @@
-/** A backend that an attempt has spared is only asked if it can help, and never blamed for being asked late. */
+/** A spared backend is only asked if it can help, and never blamed for being asked late. */
 import { expect, test } from "vitest";
 import { internalsOf } from "../../../../../src/core/locker/internals.js";
 import { createStage } from "../stage.js";
