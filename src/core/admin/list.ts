@@ -10,7 +10,7 @@ import type { PeekReply } from "../store/backend.js";
 import { BackendError } from "../errors/errors.js";
 import type { ResolvedList } from "../options/calls.js";
 import { awaitConnections } from "../locker/query/await-connections.js";
-import { keysOn, portionsOf, queryStatusOf, type Answer } from "../locker/query/query.js";
+import { keysOn, PAGE_SIZE, portionsOf, queryStatusOf, type Answer } from "../locker/query/query.js";
 import type { ReadQueue } from "../locker/query/read-queue.js";
 import { isRecordKey } from "../protocol/job-state.js";
 import { inspectKeys, type KeyReport } from "./inspect.js";
@@ -76,6 +76,8 @@ export function listKeys(
     pages: keysOn(core, endpoint, prefix),
     outcome: "unfinished",
   }));
+  // Each step takes a round trip. A whole page is only a few requests, unless a store needs one for each key.
+  const keysPerStep = endpoints.every(({ maxPeekedKeys }) => maxPeekedKeys > 1) ? PAGE_SIZE : undefined;
   const silent = new Map<Endpoint, BackendError>();
   const seen = new Set<string>();
   let keys = 0;
@@ -127,7 +129,7 @@ export function listKeys(
 
     while (parts.some(isOpen)) {
       const pages = await queued(() => Promise.all(parts.map(nextPage)));
-      for (const some of portionsOf(firstSeen(pages))) {
+      for (const some of portionsOf(firstSeen(pages), keysPerStep)) {
         const found = await queued(() => inspectKeys(core, some, silent));
         noteSilent();
         for (const report of found) {
