@@ -17,7 +17,7 @@ interface StampBug {
 const STAMP = "src/core/protocol/stamp";
 const METADATA = "src/core/protocol/metadata";
 const SESSION_METADATA = "src/core/session/session-metadata";
-const HOLD = "src/core/protocol/hold";
+const HOLD = "src/core/protocol/min-hold";
 const TALLY = "src/core/protocol/tally";
 const LIST_CHANGE = "src/core/protocol/list-change";
 const LIST = "src/core/options/list";
@@ -138,7 +138,7 @@ export const STAMP_BUGS: readonly StampBug[] = [
     edits: [
       edit(CHANGE_SERVERS, "reached.map(retire)", "reached.map((each) => each.identity?.incarnation)"),
       edit(CHANGE_SERVERS, "server.isRemoved ? [forward(", "false ? [forward("),
-      edit(CHANGE_SERVERS, "await saveAll(core, change, options, { areAllRetired: true });", ""),
+      edit(CHANGE_SERVERS, "await saveAll(context, change, options, { areAllRetired: true });", ""),
     ],
     incident: "a change reaches only one server before it fails",
     harm: TWO_HOLDERS,
@@ -193,8 +193,8 @@ export const STAMP_BUGS: readonly StampBug[] = [
       edit(CHANGE_PLAN, "&& each.mayBeCopy !== true", ""),
       edit(
         CHANGE_SERVERS,
-        "planOf(core, found,",
-        "planOf(core, await preparedForWrites(core, found, options),",
+        "planOf(context, found,",
+        "planOf(context, await preparedForWrites(context, found, options),",
       ),
     ],
     incident: "a move to a copy is refused for long locks, and then tried as a rename",
@@ -239,21 +239,21 @@ export const STAMP_BUGS: readonly StampBug[] = [
   {
     without: "a change outwaits the old leases",
     edits: [
-      edit(CHANGE_SERVERS, "quarantineFor(core, longestValidityMs(servers, next)) - newQuarantineMs", "0"),
+      edit(CHANGE_SERVERS, "quarantineFor(context, longestValidityMs(servers, next)) - newQuarantineMs", "0"),
     ],
     incident: "a change shortens maxValidityMs under a frozen or partitioned holder",
     harm: TWO_HOLDERS,
   },
   {
     without: "a change saves the retired stamps",
-    edits: [edit(CHANGE_SERVERS, "await saveAll(core, change, options, { areAllRetired: true });", "")],
+    edits: [edit(CHANGE_SERVERS, "await saveAll(context, change, options, { areAllRetired: true });", "")],
     incident:
       "the old servers restart from their snapshots, after a change was killed at its first new stamp",
     harm: TWO_HOLDERS,
   },
   {
     without: "a change saves the new stamps",
-    edits: [edit(CHANGE_SERVERS, "await saveAll(core, change, options); return", "return")],
+    edits: [edit(CHANGE_SERVERS, "await saveAll(context, change, options); return", "return")],
     incident: "all servers restart from their snapshots after a change",
     harm: REFUSED,
   },

@@ -1,5 +1,5 @@
 /** Writes the history of a world while it runs. */
-import type { HeldLease } from "../../src/core/locker/hold/held-lease.js";
+import type { HeldLease } from "../../src/core/locker/lease/held-lease.js";
 import { ownerHash, type LeaseEvent, type LockerEvents } from "../../src/core/locker/report/events.js";
 import type {
   ForcedRecord,

@@ -2,7 +2,7 @@
  * A worker that locks several keys at once, in any order, and locks some of them again inside of its jobs.
  */
 import { QuorumLockError, type Locker, type MultiLease } from "../../src/index.js";
-import type { HeldLease } from "../../src/core/locker/hold/held-lease.js";
+import type { HeldLease } from "../../src/core/locker/lease/held-lease.js";
 import type { Surroundings } from "./client.js";
 import type { CallRecord, LeaseRecord } from "./history.js";
 import type { Dice } from "./kernel.js";

@@ -41,13 +41,13 @@ export const CORE: readonly { readonly files: Files; readonly duty: string }[] =
   {
     files: {
       "core/locker/vote": "attempt extend replicated-lock release",
-      "core/locker/endpoint": "round endpoint endpoint-set vote-report",
+      "core/locker/endpoint": "round endpoint endpoint-set vote-report server-state",
     },
     duty: "Read the clock before the first request, count each server once, and never release a lock that is in use.",
   },
   {
     files: {
-      "core/locker/servers": "servers server-state survey",
+      "core/locker/servers": "servers survey",
       "core/locker/query": "query",
       "core/store": "retirement",
     },
@@ -55,20 +55,20 @@ export const CORE: readonly { readonly files: Files; readonly duty: string }[] =
   },
   {
     files: {
-      "core/locker/hold":
-        "held-leases held-lease lease-with lease-errors renewer run-under callback-scope returned-work",
+      "core/locker/lease":
+        "drain held-leases held-lease lease-with lease-errors renewer run-under callback-scope returned-work",
     },
     duty: "Never revive a lease, abort its signal in time, and release it only after the callback has returned.",
   },
   {
-    files: { "core/locker/time": "system interruption", "core/locker": "drain", "core/runtime": "real-time" },
+    files: { "core/locker/time": "system interruption", "core/runtime": "real-time" },
     duty: "Count a suspend as elapsed time, make owners random, and pass a loss on to the callback.",
   },
   {
     files: {
       "core/api": "quorum-locker",
       "core/locker/wait": "call acquire",
-      "core/locker": "create-core locker-engine short-hash",
+      "core/locker": "context locker-engine short-hash",
       "core/recipes": "acquire-keys",
     },
     duty: "Connect the parts above, and give each won attempt to one caller.",
@@ -113,9 +113,9 @@ export const FEATURES: readonly { readonly name: string; readonly files: Files; 
     name: "other kinds of lock",
     files: {
       "core/recipes": "*",
-      "core/protocol": "hold job-state",
+      "core/protocol": "min-hold job-state",
       "core/locker/wait": "local-queue wait",
-      "core/locker/hold": "detached-lock several-keys",
+      "core/locker/lease": "detached-lock several-keys",
       "core/runtime": "async-context",
     },
     duty: "Build them from exclusive locks, and share a lease only where the kind allows that.",
@@ -156,7 +156,8 @@ export const UNTRUSTED: readonly { readonly name: string; readonly files: Files;
       files: {
         "core/locker/wait": "*",
         "core/locker/time": "*",
-        "core/locker/query": "await-connections stored-settings read-locks",
+        "core/locker/query": "await-connections read-locks",
+        "core/locker/lease": "fairness-pause",
         "core/locker/servers": "first-contact",
         "core/options": "retry",
         "core/protocol": "key-queue",
@@ -209,7 +210,7 @@ export const UNTRUSTED: readonly { readonly name: string; readonly files: Files;
         "core/locker/query": "lock-read read-error",
         "core/locker/vote": "outcome",
         "core/locker/servers": "server-reports",
-        "core/locker/hold": "lease-reporter hold-warnings forgotten-leases",
+        "core/locker/lease": "lease-reporter lease-warnings forgotten-leases",
         "core/locker/endpoint": "clock-watch",
         "core/protocol": "lock-verdict wall-clocks",
         "operator/diagnosis": "*",
@@ -255,7 +256,7 @@ export const UNTRUSTED: readonly { readonly name: string; readonly files: Files;
         testing: "*",
         ".": "index adapter",
         "core/admin": "index",
-        "core/locker": "core engine lease parts",
+        "core/locker": "engine lease",
       },
       worst: "Nothing.",
     },

@@ -9,8 +9,7 @@ import { InvalidOptionError, NoQuorumError, type VoteReport } from "../errors/er
 import type { Explanation } from "../errors/main-cause.js";
 import { START_MISSING } from "../errors/remedies.js";
 import { optionNames, rejectUnknownOptions } from "../errors/validate.js";
-import type { WithSystem, WithSettings, WithReporter, WithLifecycle } from "../locker/parts.js";
-import type { WithServers } from "../locker/servers/servers.js";
+import type { LockerContext } from "../locker/context.js";
 import { awaitConnections } from "../locker/query/await-connections.js";
 import { availabilityOf, expectedVote, completeVotes } from "../locker/status/availability.js";
 import { peekAt, query } from "../locker/query/query.js";
@@ -49,21 +48,22 @@ export interface BootstrapOptions {
   readonly assumeNew?: boolean | undefined;
 }
 
-type Parts = WithSystem & WithSettings & WithReporter & WithLifecycle & WithServers;
-
 const OPTIONS = optionNames<BootstrapOptions>({ force: true, assumeNew: true });
 const NAME = "(bootstrap)";
 const UNCHANGED = "nothing was changed";
 
 /** See `Admin.bootstrap`. @internal */
-export async function bootstrapAll(core: Parts, options: BootstrapOptions = {}): Promise<BootstrapReport> {
+export async function bootstrapAll(
+  context: LockerContext,
+  options: BootstrapOptions = {},
+): Promise<BootstrapReport> {
   const { force, assumeNew } = checkedOptions(options);
-  const { endpoints, servers, system, closing } = core;
+  const { endpoints, servers, system, closing } = context;
   const startedAt = system.now();
   const noQuorum = (headline: string, known?: Partial<Explanation>): NoQuorumError => {
     const expected = completeVotes(
-      core,
-      endpoints.map((each) => expectedVote(core, each)),
+      context,
+      endpoints.map((each) => expectedVote(context, each)),
     );
     // Every backend was waited for, so one without a fault has replied.
     const votes = expected.map((each): VoteReport =>
@@ -78,15 +78,16 @@ export async function bootstrapAll(core: Parts, options: BootstrapOptions = {}):
     if (problem !== undefined) throw problem;
   };
 
-  await awaitConnections(core, "all");
-  const answers = await Promise.all(endpoints.map((endpoint) => peekAt(core, endpoint)));
+  await awaitConnections(context, "all");
+  const answers = await Promise.all(endpoints.map((endpoint) => peekAt(context, endpoint)));
   throwIfStopped();
   const replying = endpoints.filter(({ index }) => answers[index]?.kind === "reply");
   const blank = replying.filter((each) => each.server.blank !== undefined);
   const isAnySilent = replying.length < endpoints.length;
-  if (replying.length < core.quorum)
-    throw noQuorum(`no quorum (${availabilityOf(core).counts}), so ${UNCHANGED}`);
-  // The silent server may be the only one that still has a hold, and so shows that the others aren't new.
+  if (replying.length < context.quorum)
+    throw noQuorum(`no quorum (${availabilityOf(context).counts}), so ${UNCHANGED}`);
+  // The silent server may be the only one that still has a minimum hold, and so shows that the others aren't
+  // new.
   if (assumeNew && isAnySilent) throw noQuorum(`${UNCHANGED}, because every backend must reply`);
   if (blank.length === replying.length && isAnySilent && !force)
     throw noQuorum(UNCHANGED, { nextStep: `the others have no lock data, so ${START_MISSING}` });
@@ -98,7 +99,7 @@ export async function bootstrapAll(core: Parts, options: BootstrapOptions = {}):
 
   const initialized = blank.map(({ backend }) => backend.name);
   if (force && blank.length > 0) return { outcome: "recovered", initialized };
-  if (assumeNew && !(await assumeAllIntact(core))) throw unfinished();
+  if (assumeNew && !(await assumeAllIntact(context))) throw unfinished();
   if (blank.length > 0 && endpoints.every((each) => each.isInService()))
     return { outcome: "initialized", initialized };
   return { outcome: assumeNew ? "assumed-new" : "in-use", initialized };
@@ -119,11 +120,11 @@ function checkedOptions(options: BootstrapOptions): { readonly force: boolean; r
 }
 
 /** Resolves to false if a server has failed, or has lost data since its last reply. */
-async function assumeAllIntact(core: Parts): Promise<boolean> {
-  const writes = core.endpoints.map(async (endpoint) => {
+async function assumeAllIntact(context: LockerContext): Promise<boolean> {
+  const writes = context.endpoints.map(async (endpoint) => {
     const incarnation = endpoint.server.identity?.incarnation;
     if (incarnation === undefined) return false;
-    const answer = await query(core, endpoint, (session, requester) =>
+    const answer = await query(context, endpoint, (session, requester) =>
       session.assumeIntact(incarnation, requester),
     );
     return answer.kind === "reply" && answer.reply;

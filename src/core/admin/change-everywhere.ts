@@ -1,7 +1,6 @@
 /** The steps of a manual repair: check the servers, send the change to each, and count the confirmations. */
 import { NoQuorumError, type VoteReport } from "../errors/errors.js";
-import type { WithSystem, WithSettings, WithReporter, WithLifecycle } from "../locker/parts.js";
-import type { WithServers } from "../locker/servers/servers.js";
+import type { LockerContext } from "../locker/context.js";
 import type { Endpoint } from "../locker/endpoint/endpoint.js";
 import { voteReport } from "../locker/endpoint/vote-report.js";
 import { awaitConnections } from "../locker/query/await-connections.js";
@@ -10,16 +9,14 @@ import { isEnough } from "../protocol/quorum.js";
 import { elapsedMs } from "../protocol/time.js";
 import type { BackendSession, Requester } from "../store/backend.js";
 
-type Parts = WithSystem & WithSettings & WithReporter & WithLifecycle & WithServers;
-
 /**
  * Runs `read`, which must ask each backend for its status. Rejects with `DEPLOYMENT_MISMATCH` or
  * `SAME_BACKEND`, because another list's servers aren't ours to change. @internal
  */
-export async function readOwnServers<T>(core: Parts, read: () => Promise<T>): Promise<T> {
-  await awaitConnections(core, "all");
+export async function readOwnServers<T>(context: LockerContext, read: () => Promise<T>): Promise<T> {
+  await awaitConnections(context, "all");
   const result = await read();
-  const problem = core.servers.problem();
+  const problem = context.servers.problem();
   if (problem !== undefined) throw problem;
   return result;
 }
@@ -29,15 +26,15 @@ export async function readOwnServers<T>(core: Parts, read: () => Promise<T>): Pr
  * @internal
  */
 export function changeEverywhere<T>(
-  core: Parts,
+  context: LockerContext,
   call: (session: BackendSession, requester: Requester) => Promise<T>,
   counted: (answer: Answer<T>, endpoint: Endpoint) => Answer<T> = (answer) => answer,
 ): Promise<readonly { readonly answer: Answer<T>; readonly vote: VoteReport }[]> {
-  const { endpoints, system } = core;
+  const { endpoints, system } = context;
   const startedAt = system.now();
   return Promise.all(
     endpoints.map(async (endpoint) => {
-      const answer = counted(await query(core, endpoint, call, { once: true }), endpoint);
+      const answer = counted(await query(context, endpoint, call, { once: true }), endpoint);
       const tookMs = elapsedMs(startedAt, system.now());
       if (answer.kind === "fault") return { answer, vote: voteReport(endpoint, answer.error, tookMs) };
       return { answer, vote: { backend: endpoint.backend.name, vote: "confirmed", elapsedMs: tookMs } };
@@ -47,11 +44,11 @@ export function changeEverywhere<T>(
 
 /** Throws `NO_QUORUM` unless a quorum has confirmed. @internal */
 export function requireQuorum(
-  core: Parts,
+  context: LockerContext,
   { key, votes }: { readonly key: string; readonly votes: readonly VoteReport[] },
   nextStep: string,
 ): void {
-  if (isEnough(core.quorum, votes, ({ vote }) => vote === "confirmed")) return;
+  if (isEnough(context.quorum, votes, ({ vote }) => vote === "confirmed")) return;
   const waitedMs = Math.max(...votes.map(({ elapsedMs }) => elapsedMs));
   throw new NoQuorumError({ key, votes, attempts: 1, waitedMs, retryAfterMs: undefined }, { nextStep });
 }

@@ -3,9 +3,7 @@ import { formatList, formatValue } from "../errors/format.js";
 import { InvalidOptionError, SameBackendError, type BackendError } from "../errors/errors.js";
 import { DOCS } from "../errors/remedies.js";
 import { optionNames, rejectUnknownOptions } from "../errors/validate.js";
-import type { WithSystem, WithSettings, WithReporter, WithLifecycle } from "../locker/parts.js";
-import type { WithServers } from "../locker/servers/servers.js";
-import { createCore } from "../locker/create-core.js";
+import { LockerContext } from "../locker/context.js";
 import type { Endpoint } from "../locker/endpoint/endpoint.js";
 import { awaitConnections } from "../locker/query/await-connections.js";
 import { query } from "../locker/query/query.js";
@@ -29,8 +27,6 @@ import { isStoredVoters } from "../protocol/stored-voters.js";
 import { quarantineMs } from "../protocol/validity.js";
 import type { Backend, StampReading } from "../store/backend.js";
 import { findLongLocks, type LongLock } from "./long-locks.js";
-
-type Parts = WithSystem & WithSettings & WithReporter & WithLifecycle & WithServers;
 
 /** Options for `locker.admin.changeServers`. */
 export interface ChangeServersOptions {
@@ -132,25 +128,31 @@ const OPTIONS = optionNames<ChangeServersOptions>({
 });
 
 /** See `Admin.planServerChange`. @internal */
-export function planServerChange(core: Parts, options: ChangeServersOptions): Promise<ServerChange> {
-  return withServers(core, options, (change) => planOf(core, change, options));
+export function planServerChange(
+  context: LockerContext,
+  options: ChangeServersOptions,
+): Promise<ServerChange> {
+  return withServers(context, options, (change) => planOf(context, change, options));
 }
 
 /** Reads all servers without writing, and keeps the removed ones open while `use` runs. @internal */
 export async function withServers<T>(
-  core: Parts,
+  context: LockerContext,
   options: ChangeServersOptions,
   use: (change: Change) => Promise<T>,
 ): Promise<T> {
   const backends = checkedOptions(options);
-  rejectStampless([...core.resolved.backends, ...backends]);
-  const removed = createCore({ ...core.resolved, backends, logger: undefined }, { system: core.system });
+  rejectStampless([...context.resolved.backends, ...backends]);
+  const removed = new LockerContext(
+    { ...context.resolved, backends, logger: undefined },
+    { system: context.system },
+  );
   try {
-    await Promise.all([core, removed].map((each) => awaitConnections(each, "all", options.signal)));
-    const next = stampOf(listOf(core.resolved.deployment));
+    await Promise.all([context, removed].map((each) => awaitConnections(each, "all", options.signal)));
+    const next = stampOf(listOf(context.resolved.deployment));
     const found = await Promise.all([
-      ...core.endpoints.map((endpoint) => readServer(core, { endpoint, isRemoved: false }, READ_ONLY)),
-      ...removed.endpoints.map((endpoint) => readServer(core, { endpoint, isRemoved: true }, READ_ONLY)),
+      ...context.endpoints.map((endpoint) => readServer(context, { endpoint, isRemoved: false }, READ_ONLY)),
+      ...removed.endpoints.map((endpoint) => readServer(context, { endpoint, isRemoved: true }, READ_ONLY)),
     ]);
     return await use(changeOf(found, next, options));
   } finally {
@@ -166,12 +168,12 @@ export async function withServers<T>(
  * @internal
  */
 export async function preparedForWrites(
-  core: Parts,
+  context: LockerContext,
   { servers, next }: Change,
   options: ChangeServersOptions,
 ): Promise<Change> {
   const current = servers.map(async (each) =>
-    each.hasReplied && each.mayBeCopy !== true ? readServer(core, each, { readOnly: false }) : each,
+    each.hasReplied && each.mayBeCopy !== true ? readServer(context, each, { readOnly: false }) : each,
   );
   const change = changeOf(await Promise.all(current), next, options);
   checkVerdict(change, options);
@@ -187,11 +189,11 @@ function changeOf(
 }
 
 async function readServer(
-  core: Parts,
+  context: LockerContext,
   { endpoint, isRemoved }: Pick<Server, "endpoint" | "isRemoved">,
   how: { readonly readOnly: boolean },
 ): Promise<FoundServer & Connection> {
-  const answer = await query(core, endpoint, (session, requester) => session.readStamp(how, requester));
+  const answer = await query(context, endpoint, (session, requester) => session.readStamp(how, requester));
   const server = { endpoint, address: stampedAddressOf(endpoint.backend), isRemoved };
   if (answer.kind === "reply") return { ...server, ...answer.reply, hasReplied: true, fault: undefined };
   return { ...server, ...SILENT, fault: answer.error };
@@ -228,18 +230,18 @@ function rejectStampless(backends: readonly Backend[]): void {
 
 /** Throws if the change isn't safe. @internal */
 export async function planOf(
-  core: Parts,
+  context: LockerContext,
   change: Change,
   options: ChangeServersOptions,
 ): Promise<ServerChange> {
   const { servers, next } = change;
   const isNeeded = checkVerdict(change, options) === "ready";
-  const pauseMs = isNeeded ? quarantineFor(core, longestValidityMs(servers, next)) : 0;
+  const pauseMs = isNeeded ? quarantineFor(context, longestValidityMs(servers, next)) : 0;
 
   const lists = listsOn(servers);
   const changed = isNeeded ? servers.flatMap(({ hasReplied, endpoint }) => (hasReplied ? endpoint : [])) : [];
   const mayFreeLocks = isNeeded && !keepsLongLocks(servers, next);
-  const { locks, listed } = await findLongLocks(core, mayFreeLocks ? changed : [], pauseMs);
+  const { locks, listed } = await findLongLocks(context, mayFreeLocks ? changed : [], pauseMs);
   const complete = servers.filter(({ endpoint }) => listed.includes(endpoint));
   const stampedFor = lists.filter((list) => !isForwarding(list));
   const distinct = new Map(stampedFor.map(serverListOf).map((list) => [JSON.stringify(list), list]));
@@ -249,7 +251,7 @@ export async function planOf(
     isUpgrade: servers.some(({ stamp }) => stamp !== undefined && isStoredVoters(stamp)),
     isNeeded,
     pauseMs,
-    snapshotting: await snapshottingAmong(core, changed),
+    snapshotting: await snapshottingAmong(context, changed),
     longLocks: locks,
     mayHideLongLocks:
       mayFreeLocks && (lists.length === 0 || !lists.every((old) => meetsEveryQuorum(old, complete))),
@@ -257,9 +259,12 @@ export async function planOf(
 }
 
 /** A server that fails here can't save during the change either, which then reports it and doesn't wait. */
-async function snapshottingAmong(core: Parts, endpoints: readonly Endpoint[]): Promise<readonly string[]> {
+async function snapshottingAmong(
+  context: LockerContext,
+  endpoints: readonly Endpoint[],
+): Promise<readonly string[]> {
   const nameIfSnapshotting = async (endpoint: Endpoint): Promise<readonly string[]> => {
-    const isSaved = await query(core, endpoint, async (session) => session.save?.({ dryRun: true }));
+    const isSaved = await query(context, endpoint, async (session) => session.save?.({ dryRun: true }));
     return isSaved.kind === "reply" && isSaved.reply === false ? [endpoint.backend.name] : [];
   };
   return (await Promise.all(endpoints.map(nameIfSnapshotting))).flat();
@@ -389,7 +394,7 @@ function serverListOf(list: List): ServerList {
 }
 
 /** @internal */
-export function quarantineFor({ resolved, clockBounds }: Parts, maxValidityMs: number): number {
+export function quarantineFor({ resolved, clockBounds }: LockerContext, maxValidityMs: number): number {
   const { clockSkewMs } = resolved.deployment;
   return quarantineMs({ maxValidityMs, clockSkewMs, driftPpm: clockBounds.driftPpm, lateByMs: 0 });
 }

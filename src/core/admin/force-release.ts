@@ -8,8 +8,7 @@
 import { InvalidOptionError, type BackendError } from "../errors/errors.js";
 import { formatKey } from "../errors/format.js";
 import { optionNames, rejectUnknownOptions } from "../errors/validate.js";
-import type { WithSystem, WithSettings, WithReporter, WithLifecycle } from "../locker/parts.js";
-import type { WithServers } from "../locker/servers/servers.js";
+import type { LockerContext } from "../locker/context.js";
 import { ownerHash } from "../locker/report/events.js";
 import { checkToken } from "../options/checks.js";
 import { changeEverywhere, readOwnServers, requireQuorum } from "./change-everywhere.js";
@@ -48,16 +47,16 @@ const OPTIONS = optionNames<ForceReleaseOptions>({ token: true, shown: true });
 
 /** @internal */
 export async function forceRelease(
-  core: WithSystem & WithSettings & WithReporter & WithLifecycle & WithServers,
+  context: LockerContext,
   key: string,
   options: ForceReleaseOptions,
 ): Promise<ForceReleaseReport> {
   const { token, shown } = checked(key, options);
-  const [read] = (await readOwnServers(core, () => inspectKeys(core, [key], new Map()))) as [KeyReport];
+  const [read] = (await readOwnServers(context, () => inspectKeys(context, [key], new Map()))) as [KeyReport];
   const targets = targetsIn(shown ?? read, token);
 
   const changes = await changeEverywhere(
-    core,
+    context,
     (session, requester) => session.forceRelease(key, (owner) => targets.has(ownerHash(owner)), requester),
     (answer, { index }) => {
       // If A and B failed the read, they may have a holder that we know nothing about. Counting their replies
@@ -68,9 +67,9 @@ export async function forceRelease(
   );
   const votes = changes.map(({ vote }) => vote);
   const released = changes.some(({ answer }) => answer.kind === "reply" && answer.reply);
-  core.reporter.emit("forceReleased", () => ({ key, released, votes }));
+  context.reporter.emit("forceReleased", () => ({ key, released, votes }));
   const nextStep = "the lock may remain on the other backends, so retry once they respond";
-  requireQuorum(core, { key, votes }, nextStep);
+  requireQuorum(context, { key, votes }, nextStep);
 
   const backends = changes.map(({ answer, vote: { backend } }): ForcedRelease => {
     if (answer.kind === "fault") return { backend, outcome: "fault", error: answer.error };

@@ -4,14 +4,12 @@
  * A held lock is on a quorum of q backends. So the result includes every held lock if `n - q + 1` backends
  * that have lost no data list all of their keys.
  */
-import type { WithSystem, WithSettings, WithReporter, WithLifecycle } from "../locker/parts.js";
-import type { WithServers } from "../locker/servers/servers.js";
 import type { PeekReply } from "../store/backend.js";
 import { BackendError } from "../errors/errors.js";
 import type { ResolvedList } from "../options/calls.js";
+import type { LockerContext } from "../locker/context.js";
 import { awaitConnections } from "../locker/query/await-connections.js";
 import { keysOn, PAGE_SIZE, portionsOf, queryStatusOf, type Answer } from "../locker/query/query.js";
-import type { ReadQueue } from "../locker/query/read-queue.js";
 import { isRecordKey } from "../protocol/job-state.js";
 import { inspectKeys, type KeyReport } from "./inspect.js";
 import type { Endpoint } from "../locker/endpoint/endpoint.js";
@@ -65,15 +63,11 @@ interface Listed {
 }
 
 /** Sends no requests until it is iterated. The iteration rejects with `CLOSED` or `ABORTED`. @internal */
-export function listKeys(
-  core: WithSystem & WithSettings & WithReporter & WithLifecycle & WithServers,
-  queue: ReadQueue,
-  { prefix, limit, signal }: ResolvedList,
-): KeyListing {
-  const { endpoints, quorum } = core;
+export function listKeys(context: LockerContext, { prefix, limit, signal }: ResolvedList): KeyListing {
+  const { endpoints, quorum } = context;
   const parts = endpoints.map((endpoint): Listed => ({
     endpoint,
-    pages: keysOn(core, endpoint, prefix),
+    pages: keysOn(context, endpoint, prefix),
     outcome: "unfinished",
   }));
   // Each step takes a round trip. A whole page is only a few requests, unless a store needs one for each key.
@@ -88,7 +82,7 @@ export function listKeys(
    * Each step is queued separately, so neither a long listing nor a slow consumer holds up other reports.
    */
   function queued<T>(step: () => Promise<T>): Promise<T> {
-    return queue.report({ key: `${prefix}*`, signal }, silent, () => {
+    return context.readQueue.report({ key: `${prefix}*`, signal }, silent, () => {
       noteSilent();
       return step();
     });
@@ -115,7 +109,7 @@ export function listKeys(
     const fresh: string[] = [];
     for (const page of pages) {
       for (const key of page) {
-        // The report of a hold says what its record shows.
+        // The report of a minimum hold says what its record shows.
         if (!seen.has(key) && !isRecordKey(key)) fresh.push(key);
         seen.add(key);
       }
@@ -124,13 +118,13 @@ export function listKeys(
   }
 
   async function* reports(): AsyncGenerator<KeyReport, void, undefined> {
-    await awaitConnections(core, "quorum", signal);
+    await awaitConnections(context, "quorum", signal);
     await queued(noteIncarnations);
 
     while (parts.some(isOpen)) {
       const pages = await queued(() => Promise.all(parts.map(nextPage)));
       for (const some of portionsOf(firstSeen(pages), keysPerStep)) {
-        const found = await queued(() => inspectKeys(core, some, silent));
+        const found = await queued(() => inspectKeys(context, some, silent));
         noteSilent();
         for (const report of found) {
           // The lock has expired or been released since the backend listed it.
@@ -152,7 +146,7 @@ export function listKeys(
   async function noteIncarnations(): Promise<void> {
     const open = parts.filter(isOpen);
     const asked = open.map(({ endpoint }) => endpoint);
-    const before = await queryStatusOf(core, asked);
+    const before = await queryStatusOf(context, asked);
     for (const [i, part] of open.entries()) {
       const status = before[i];
       part.incarnation = incarnationOf(status);
@@ -165,7 +159,7 @@ export function listKeys(
   async function compareIncarnations(): Promise<void> {
     const completed = parts.filter(({ error }) => error === undefined);
     const asked = completed.map(({ endpoint }) => endpoint);
-    const after = await queryStatusOf(core, asked);
+    const after = await queryStatusOf(context, asked);
     for (const [i, part] of completed.entries()) {
       const status = after[i];
       if (status?.kind === "fault") part.error = status.error;

@@ -1,7 +1,6 @@
 /** Finds the locks that would outlast the pause of `change-servers`. */
 import { BackendError } from "../errors/errors.js";
-import type { WithSystem, WithSettings, WithLifecycle } from "../locker/parts.js";
-import type { WithServers } from "../locker/servers/servers.js";
+import type { LockerContext } from "../locker/context.js";
 import type { Endpoint } from "../locker/endpoint/endpoint.js";
 import { keysOn, portionsOf, query } from "../locker/query/query.js";
 import { isRecordKey } from "../protocol/job-state.js";
@@ -28,13 +27,13 @@ interface LongLocks {
 
 /** It ignores stamps, since the locks belong to the old list. @internal */
 export async function findLongLocks(
-  core: WithSystem & WithSettings & WithLifecycle & WithServers,
+  context: LockerContext,
   endpoints: readonly Endpoint[],
   longerThanMs: number,
 ): Promise<LongLocks> {
   const locks = new Map<string, LongLock>();
   const inspect = async (endpoint: Endpoint, key: string): Promise<void> => {
-    const answer = await query(core, endpoint, (session, requester) => session.inspect(key, requester));
+    const answer = await query(context, endpoint, (session, requester) => session.inspect(key, requester));
     if (answer.kind === "fault") throw answer.error;
     const { owner = "", remainingMs = 0 } = answer.reply.lock ?? {};
     if (remainingMs > longerThanMs && !isRecordKey(key))
@@ -44,7 +43,7 @@ export async function findLongLocks(
   const listed: Endpoint[] = [];
   for (const endpoint of endpoints) {
     try {
-      for await (const page of keysOn(core, endpoint))
+      for await (const page of keysOn(context, endpoint))
         for (const keys of portionsOf(page)) await Promise.all(keys.map((key) => inspect(endpoint, key)));
       listed.push(endpoint);
     } catch (error) {

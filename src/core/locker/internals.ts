@@ -3,11 +3,11 @@
  * its locker as an ES module, and require the others.
  */
 import { InvalidOptionError } from "../errors/errors.js";
-import type { LockerCore } from "./core.js";
+import type { LockerContext } from "./context.js";
 import type { Engine } from "./engine.js";
 
 export interface LockerInternals {
-  readonly core: LockerCore;
+  readonly context: LockerContext;
   readonly engine: Engine;
 }
 

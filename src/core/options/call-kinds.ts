@@ -8,7 +8,7 @@ export interface CallKind {
    */
   readonly heldBy: "application" | "callback" | "library";
   /**
-   * When a closing locker stops serving it (`locker/drain.ts`): as soon as the drain starts, once the
+   * When a closing locker stops serving it (`locker/lease/drain.ts`): as soon as the drain starts, once the
    * leases from before the drain have ended, or only at the very end.
    */
   readonly servedUntil: "drain" | "drained" | "close";

@@ -122,7 +122,7 @@ export interface AcquireRequest {
    * True for a call with a minimum hold. A backend that only looks for lost data now and then must look
    * first, because no holder would restore an evicted hold.
    */
-  readonly isForHold?: boolean | undefined;
+  readonly isForMinHold?: boolean | undefined;
 }
 
 /**

@@ -20,7 +20,7 @@ const MAX_SUFFIX_LENGTH = 255 - 32 - 9 - 13;
 const SEPARATOR = ":";
 const WRITER_MARK = "!";
 const RUN_MARK = "@";
-const HOLD_MARK = "+";
+const MIN_HOLD_MARK = "+";
 const HOLD = /^[^:+]*\+(\d+)/;
 const RUN = /^[^:@]*@(\w+)/;
 const PROCESS = /^[^:=]*=([\w.-]*)\/(\d+)/;
@@ -75,11 +75,11 @@ export function runIdOf(owner: string): string | undefined {
  * Marks an {@link ownerSuffix} with the length of a callback's minimum hold. The mark must not be "*":
  * version 0.2.0 reads the id of a record there, and shows a job without a record as finished.
  */
-export function holdSuffix(minHoldMs: number, suffix: string): string {
-  return HOLD_MARK + minHoldMs + suffix;
+export function minHoldSuffix(minHoldMs: number, suffix: string): string {
+  return MIN_HOLD_MARK + minHoldMs + suffix;
 }
 
-/** The length in an owner's {@link holdSuffix}, or undefined if it has none. */
+/** The length in an owner's {@link minHoldSuffix}, or undefined if it has none. */
 export function minHoldMsOf(owner: string): number | undefined {
   const [, digits] = HOLD.exec(owner) ?? [];
   return digits === undefined ? undefined : Number(digits);

@@ -15,6 +15,6 @@ export function acquireKeys(
 ): Promise<readonly HeldLease[]> {
   const call = engine.begin(keys[0] ?? "", options, wait);
   const take = async (): Promise<readonly HeldLease[]> =>
-    keys.length === 1 ? [engine.hold(await engine.win(call), options)] : takeAll(call, keys);
+    keys.length === 1 ? [engine.startLease(await engine.win(call), options)] : takeAll(call, keys);
   return engine.run(call, () => withFullTtl(call, take));
 }

@@ -4,7 +4,7 @@ import type { Locker } from "../../core/api/locker.js";
 import { BUCKETS, COUNTERS, DURATIONS, GAUGES, type Instrument } from "./instruments.js";
 import { countLocks, readGauges } from "./count-locks.js";
 
-/** Durations are recorded in batches of this size. Recording them one by one took 3% more CPU time. */
+/** Durations are recorded in batches of this size. One by one, they cost more CPU time. */
 const BATCH_SIZE = 256;
 
 /** Measures lockers with the instruments of `meter`. Returns a function that stops measuring. */

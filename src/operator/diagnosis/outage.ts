@@ -1,6 +1,6 @@
 /** Which backends are down, and whether the others still form a quorum. It sends no requests. */
 import type { Locker } from "../../core/api/locker.js";
-import { QuorumLocker } from "../../core/api/quorum-locker.js";
+import { internalsOf } from "../../core/locker/internals.js";
 import { explained, mainCause, type Explanation } from "../../core/errors/main-cause.js";
 import {
   availabilityOf,
@@ -22,18 +22,18 @@ export function isDown(locker: Locker, backend: string): boolean {
 }
 
 export function expectedVotes(locker: Locker): readonly ExpectedVote[] {
-  const core = QuorumLocker.coreOf(locker);
-  return core.endpoints.map((endpoint) => expectedVote(core, endpoint));
+  const context = internalsOf(locker).context;
+  return context.endpoints.map((endpoint) => expectedVote(context, endpoint));
 }
 
 /** Why a request of this locker has just missed its quorum. */
 export function noQuorumCause(locker: Locker): Explanation {
-  return whyNoQuorum(QuorumLocker.coreOf(locker));
+  return whyNoQuorum(internalsOf(locker).context);
 }
 
 export function outageOf(locker: Locker): Outage | undefined {
-  const core = QuorumLocker.coreOf(locker);
-  const { impaired, hasQuorum, counts } = availabilityOf(core);
+  const context = internalsOf(locker).context;
+  const { impaired, hasQuorum, counts } = availabilityOf(context);
   // A quarantine ends by itself, so it is only worth a warning while it stops locking.
   if (hasQuorum && impaired.every(({ vote }) => vote !== "fault")) return undefined;
 

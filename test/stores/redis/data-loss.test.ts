@@ -61,7 +61,7 @@ await describeWithServers(
       await redisServer.cli("CONFIG", "SET", "maxmemory-policy", "volatile-lru");
       for (const bytes of ["1", "0"]) await redisServer.cli("CONFIG", "SET", "maxmemory", bytes);
 
-      const request = { key: "k", owner: BOB, ttlMs: 1_000, proposal: proposal(), isForHold: true };
+      const request = { key: "k", owner: BOB, ttlMs: 1_000, proposal: proposal(), isForMinHold: true };
       expect((await opened.acquire(request)).kind).toBe("quarantined");
     });
 

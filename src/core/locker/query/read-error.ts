@@ -7,8 +7,7 @@ import {
 } from "../../errors/errors.js";
 import type { Explanation } from "../../errors/main-cause.js";
 import { elapsedMs, type Instant } from "../../protocol/time.js";
-import type { WithSystem } from "../parts.js";
-import type { WithServers } from "../servers/servers.js";
+import type { LockerContext } from "../context.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
 import { voteReport } from "../endpoint/vote-report.js";
 import type { Reading } from "./read-keys.js";
@@ -24,7 +23,7 @@ const NOT_STARTED = "A quarantine only starts with the next attempt to lock";
 
 /** `readings` has one entry per endpoint. */
 export function readError(
-  { endpoints, servers, system }: WithSystem & WithServers,
+  { endpoints, servers, system }: LockerContext,
   readings: readonly (Reading | undefined)[],
   { key, startedAt, known }: FailedRead,
 ): QuorumLockError {

@@ -6,8 +6,7 @@ import type { BackendError } from "../../errors/errors.js";
 import type { KeySighting } from "../../protocol/key-status.js";
 import type { KeyRecord, PeekReply } from "../../store/backend.js";
 import { shouldSplit } from "../../batching/lane.js";
-import type { WithSystem, WithSettings, WithLifecycle } from "../parts.js";
-import type { WithServers } from "../servers/servers.js";
+import type { LockerContext } from "../context.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
 import { sightingOf } from "./holders.js";
 import { peekAt, portionsOf, query, type Answer } from "./query.js";
@@ -36,7 +35,7 @@ interface ReadOptions {
  * `CLOSED`. @internal
  */
 export async function readKeys(
-  core: WithSystem & WithSettings & WithLifecycle & WithServers,
+  context: LockerContext,
   endpoint: Endpoint,
   keys: readonly string[],
   { ignoresExpiry = false }: ReadOptions = {},
@@ -47,7 +46,7 @@ export async function readKeys(
   }
 
   async function readTogether(some: readonly string[]): Promise<readonly Reading[]> {
-    const answer = await query(core, endpoint, (session, requester) =>
+    const answer = await query(context, endpoint, (session, requester) =>
       session.peekAtKeys(some, { ignoresExpiry, ...requester }),
     );
     if (answer.kind === "reply") {
@@ -60,7 +59,7 @@ export async function readKeys(
   }
 
   const readings = await readInPortions(keys, endpoint.maxPeekedKeys);
-  return { status: statusAmong(readings) ?? (await peekAt(core, endpoint)), readings };
+  return { status: statusAmong(readings) ?? (await peekAt(context, endpoint)), readings };
 }
 
 /** Undefined if each key has a fault that may be its own. */

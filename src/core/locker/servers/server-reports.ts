@@ -3,18 +3,16 @@ import type { BackendError } from "../../errors/errors.js";
 import { LEAVE_CACHE } from "../../errors/remedies.js";
 import { isAfterEviction } from "../../protocol/metadata-format.js";
 import type { Quarantined } from "../../store/backend.js";
+import type { LockerContext } from "../context.js";
 import type { Endpoint, ServerReply } from "../endpoint/endpoint.js";
-import type { WithSystem, WithReporter } from "../parts.js";
 import { INCIDENT_GAP_MS } from "../report/reporter.js";
 import { causeOf } from "../report/status.js";
-
-type Parts = WithSystem & WithReporter;
 
 /** How long after its last fault a backend is reported as voting again. */
 const STEADY_MS = 5_000;
 
 export class ServerReports {
-  readonly #parts: Parts;
+  readonly #context: LockerContext;
   /** The incarnation of each endpoint whose quarantine was last reported. */
   readonly #quarantines = new Map<Endpoint, string>();
   /**
@@ -22,13 +20,13 @@ export class ServerReports {
    */
   readonly #out = new Map<string, number>();
 
-  constructor(parts: Parts) {
-    this.#parts = parts;
-    parts.reporter.on("backendError", ({ backend }) => {
+  constructor(context: LockerContext) {
+    this.#context = context;
+    context.reporter.on("backendError", ({ backend }) => {
       // A backend that fails again soon after its recovery is flapping, and stays "failed" until that is
       // over.
       const steadyMs =
-        parts.reporter.recordIncident(`out ${backend}`) === "new" ? STEADY_MS : INCIDENT_GAP_MS;
+        context.reporter.recordIncident(`out ${backend}`) === "new" ? STEADY_MS : INCIDENT_GAP_MS;
       if (!this.#out.has(backend)) this.#out.set(backend, steadyMs);
     });
   }
@@ -39,7 +37,7 @@ export class ServerReports {
   }
 
   onStopped({ backend, message }: BackendError): void {
-    this.#parts.reporter.warn({
+    this.#context.reporter.warn({
       code: "DEPLOYMENT_MISMATCH",
       message: `locking has stopped: ${message}`,
       backend,
@@ -50,14 +48,14 @@ export class ServerReports {
     const { name: backend } = endpoint.backend;
     const steadyMs = this.#out.get(backend);
     if (steadyMs === undefined || !endpoint.isVoting()) return;
-    if (endpoint.sinceFaultMs(this.#parts.system.now()) < steadyMs) return;
+    if (endpoint.sinceFaultMs(this.#context.system.now()) < steadyMs) return;
     this.#out.delete(backend);
-    this.#parts.reporter.emit("backendVoting", () => ({ backend }));
+    this.#context.reporter.emit("backendVoting", () => ({ backend }));
   }
 
   #reportQuarantine(endpoint: Endpoint, { remainingMs, identity }: Quarantined): void {
     if (this.#quarantines.get(endpoint) === identity.incarnation) return;
-    const { reporter } = this.#parts;
+    const { reporter } = this.#context;
     const { name: backend } = endpoint.backend;
     this.#quarantines.set(endpoint, identity.incarnation);
     this.#out.set(backend, STEADY_MS);

@@ -6,21 +6,18 @@ import { needsOperator } from "../../errors/errors.js";
 import { explained } from "../../errors/main-cause.js";
 import { messageWithoutBackend } from "../../errors/messages.js";
 import { withRemedy } from "../../errors/remedies.js";
-import type { WithSystem, WithSettings, WithReporter } from "../parts.js";
-import type { WithServers } from "../servers/servers.js";
+import type { LockerContext } from "../context.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
 import { quarantineText } from "../report/event-log.js";
 import { whyNoQuorum, backendStatus } from "./availability.js";
 
-type Parts = WithSystem & WithSettings & WithReporter & WithServers;
-
-export function warnOfOutages(core: Parts): void {
-  const { reporter } = core;
+export function warnOfOutages(context: LockerContext): void {
+  const { reporter } = context;
   const warn = (backend: string, text: string, cause = ""): void => {
     if (reporter.recordIncident(`${backend} ${cause}`) === "new")
       reporter.warn({ code: "BACKEND_NOT_VOTING", message: `${backend} ${text}`, backend });
   };
-  reporter.on("atRisk", () => warnIfQuorumLost(core));
+  reporter.on("atRisk", () => warnIfQuorumLost(context));
   reporter.on("backendError", ({ backend, error }) => {
     // Another stamp stops the client, which has a warning or an error of its own.
     if (error.code === "BACKEND_METADATA_MISMATCH") return;
@@ -38,14 +35,14 @@ export function warnOfOutages(core: Parts): void {
  * Call this when an attempt or an extension has failed. Counting faults is not enough: in a rolling restart,
  * B's fault may arrive just before the reply that shows that A is back.
  */
-export function warnIfQuorumLost(core: Parts): void {
-  const { servers, reporter } = core;
+export function warnIfQuorumLost(context: LockerContext): void {
+  const { servers, reporter } = context;
   if (!servers.hasStarted || servers.seesOtherStamp) return;
   const mayVote = (each: Endpoint): boolean =>
-    !["faulty", "quarantined"].includes(backendStatus(core, each).state);
+    !["faulty", "quarantined"].includes(backendStatus(context, each).state);
   if (!servers.areEnough(mayVote) && reporter.recordIncident("quorum") === "new")
     reporter.warn({
       code: "QUORUM_LOST",
-      message: explained("no quorum, so locking has stopped", whyNoQuorum(core)),
+      message: explained("no quorum, so locking has stopped", whyNoQuorum(context)),
     });
 }

@@ -10,10 +10,6 @@
 import { elapsedMs, type Instant, type System } from "../../protocol/time.js";
 import { ABORT_MEMORY_MS } from "../../tuning/constants.js";
 
-export interface WithForecast {
-  readonly abortForecast: AbortForecast;
-}
-
 export class AbortForecast {
   readonly #system: System;
   /** By key, with the oldest entry first. */

@@ -12,15 +12,9 @@
  * Rules 2 and 3 can postpone the end, so ask again when a timer fires: pass a function to `within`, or as a
  * `Deadline`'s `overtimeMs`.
  */
-import { elapsedMs, type Instant, type System } from "../../protocol/time.js";
+import { elapsedMs, type Instant } from "../../protocol/time.js";
 import { MAX_GRACE_MS, MIN_GRACE_MS } from "../../tuning/constants.js";
-import type { Servers } from "../servers/servers.js";
-
-export interface WaitContext {
-  readonly system: System;
-  readonly servers: Pick<Servers, "firstContact" | "quorumOverdueInMs" | "quorumLatencyMs">;
-  readonly tryMs: number;
-}
+import type { LockerContext } from "../context.js";
 
 /**
  * Methods that say what is left give whole milliseconds, rounded up. So they are only 0 once that is over.
@@ -32,13 +26,13 @@ export class Wait {
   readonly ofCall: Wait;
   readonly startedAt: Instant;
   #tryStartedAt: Instant;
-  readonly #context: WaitContext;
+  readonly #context: LockerContext;
   #outlastsCall = false;
   #lostAttempts = 0;
   #retries = 0;
   #earlierAttempts = 0;
 
-  constructor(context: WaitContext, limitMs: number, ofCall?: Wait) {
+  constructor(context: LockerContext, limitMs: number, ofCall?: Wait) {
     this.#context = context;
     this.limitMs = limitMs;
     this.ofCall = ofCall ?? this;

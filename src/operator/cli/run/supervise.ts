@@ -15,7 +15,7 @@ import { type LossReason, type VoteReport } from "../../../core/errors/errors.js
 import { explained, mainCause } from "../../../core/errors/main-cause.js";
 import { formatKey, formatList, formatMs } from "../../../core/errors/format.js";
 import type { Locker } from "../../../core/api/locker.js";
-import type { MultiLease } from "../../../core/locker/hold/several-keys.js";
+import type { MultiLease } from "../../../core/locker/lease/several-keys.js";
 import { endingInstants, type EndingInstants, type EndingTimes } from "./kill-deadlines.js";
 import type { GatedCommand } from "./gate.js";
 import { groupOf, livingGroups, signalAll, signalGroup, terminateAll } from "./process-group.js";

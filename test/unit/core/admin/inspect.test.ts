@@ -5,7 +5,7 @@ import { secretOf } from "../../../../src/core/protocol/owner.js";
 import { BackendError, ClosedError, createLocker } from "../../../../src/index.js";
 import { type KeyReport } from "../../../../src/core/admin/index.js";
 import { faulty } from "../../../../src/testing/index.js";
-import { QuorumLocker } from "../../../../src/core/api/quorum-locker.js";
+import { internalsOf } from "../../../../src/core/locker/internals.js";
 import { startedClient, startedStage, type Stage } from "../locker/stage.js";
 import { tryWithDetails } from "../../../tools/try-with-details.js";
 
@@ -153,7 +153,7 @@ describe("inspect", () => {
       late.setDelay({ toMs: [lateMs, lateMs], backMs: [0, 0] });
       const twice = createLocker({
         maxValidityMs: 60_000,
-        listId: QuorumLocker.coreOf(locker).resolved.deployment.list.id,
+        listId: internalsOf(locker).context.resolved.deployment.list.id,
         backends: [late, double, stage.memoryBackends[1] ?? first],
         ttlMs: 1_000,
         system: stage.time.process(),

@@ -1,7 +1,7 @@
 /** A locker in virtual time whose listeners, timers, collections and writes can be counted. */
 import { getEventListeners } from "node:events";
 import { onTestFinished } from "vitest";
-import { QuorumLocker } from "../../../../src/core/api/quorum-locker.js";
+import { internalsOf } from "../../../../src/core/locker/internals.js";
 import { createLocker, type Backend } from "../../../../src/index.js";
 import type { Interruption } from "../../../../src/core/locker/time/interruption.js";
 import type { System, Timer } from "../../../../src/core/protocol/time.js";
@@ -34,7 +34,7 @@ export function watchedLocker({ time, memoryBackends }: Stage) {
   });
   locker.on("warning", () => undefined);
 
-  const { closing, draining, drain } = QuorumLocker.coreOf(locker);
+  const { closing, draining, drain } = internalsOf(locker).context;
   const listeners = watchListeners([closing, draining, drain.closingFor({ callKind: "callback" })]);
   return { locker, system, links, writes, timers, isKeptAlive, listeners, collections: watchCollections() };
 }

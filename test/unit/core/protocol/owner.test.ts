@@ -1,7 +1,7 @@
 import { fc } from "../../../tools/fast-check.js";
 import { describe, expect, test } from "vitest";
 import {
-  holdSuffix,
+  minHoldSuffix,
   isReadable,
   minHoldMsOf,
   labelOf,
@@ -86,7 +86,7 @@ describe("the process beside a label", () => {
 
   test("fits beside a callback's hold, which names no record and isn't taken from a label", () => {
     const suffix = ownerSuffix("+5 *a", "web-3:4121");
-    const owner = SECRET + longTtlMark(60_000, 0) + holdSuffix(2_000, suffix);
+    const owner = SECRET + longTtlMark(60_000, 0) + minHoldSuffix(2_000, suffix);
     expect(owner).toBe(`${SECRET}~60000+2000=web-3/4121:+5%20*a`);
     expect([minHoldMsOf(owner), minHoldMsOf(SECRET + suffix)]).toEqual([2_000, undefined]);
     expect([runIdOf(owner), processOf(owner)]).toEqual([undefined, "web-3:4121"]);
@@ -103,7 +103,7 @@ describe("the process beside a label", () => {
     ["ü".repeat(32), undefined],
   ])("is cut to fit beside %s", (label, shown) => {
     const suffix = ownerSuffix(label, HOST);
-    for (const marked of [runSuffix("0123456789ab", suffix), holdSuffix(86_400_000, suffix)]) {
+    for (const marked of [runSuffix("0123456789ab", suffix), minHoldSuffix(86_400_000, suffix)]) {
       const owner = SECRET + longTtlMark(99_999_999, 0) + marked;
       expect(owner).toMatch(/^[!-{}~]{1,255}$/);
       expect([labelOf(owner), processOf(owner)]).toEqual([label, shown]);

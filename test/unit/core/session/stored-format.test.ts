@@ -11,7 +11,7 @@ import { redisMarkKey } from "../../../../src/guard/redis.js";
 import { shortHash } from "../../../../src/core/locker/short-hash.js";
 import { resolveOptions } from "../../../../src/core/options/locker.js";
 import { memory } from "../../../../src/backends/memory.js";
-import { formatDetached } from "../../../../src/core/locker/hold/detached-lock.js";
+import { formatDetached } from "../../../../src/core/locker/lease/detached-lock.js";
 import { formatMetadata, parseMetadata } from "../../../../src/core/protocol/metadata-format.js";
 import { longTtlMark, ownerSuffix, runSuffix } from "../../../../src/core/protocol/owner.js";
 import { isVouchedFor } from "../../../../src/core/protocol/stamp.js";

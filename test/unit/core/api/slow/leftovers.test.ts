@@ -379,7 +379,7 @@ async function lockedKeys(locker: Locker): Promise<readonly string[]> {
 }
 
 /** All leases share one timer, which stops the next time that it finds none. */
-const RENEWAL_TIMER = "core/locker/hold/renewer";
+const RENEWAL_TIMER = "core/locker/lease/renewer";
 /** After an outage, this delivers the releases that the servers have missed. */
 const RETRY_TIMER = "core/locker/endpoint/retry-queue";
 /** A write lock listens to a signal that only it has, so both are collected together. */

@@ -1,6 +1,6 @@
 /** For how long a locker believes what it has last heard from a backend. */
 import { expect, test, vi } from "vitest";
-import { QuorumLocker } from "../../../../../src/core/api/quorum-locker.js";
+import { internalsOf } from "../../../../../src/core/locker/internals.js";
 import { createLocker } from "../../../../../src/index.js";
 import type { Endpoint } from "../../../../../src/core/locker/endpoint/endpoint.js";
 import { voteReport } from "../../../../../src/core/locker/endpoint/vote-report.js";
@@ -27,7 +27,7 @@ test.each([
 
     await stage.time.advance(ms);
     expect(locker.status().backends[0]?.state).toBe(state);
-    expect(QuorumLocker.coreOf(locker).endpoints[0]?.recentFault() !== undefined).toBe(isRecent);
+    expect(internalsOf(locker).context.endpoints[0]?.recentFault() !== undefined).toBe(isRecent);
   },
 );
 
@@ -55,7 +55,7 @@ test("a closed endpoint neither connects nor closes its store again", async () =
   const connectivity = { connect, state: () => undefined } as never;
   const open: Backend["open"] = (deployment) => ({ ...backend.open(deployment), connectivity, close });
   const locker = createLocker({ backends: [{ ...backend, open }] });
-  const [endpoint] = QuorumLocker.coreOf(locker).endpoints;
+  const [endpoint] = internalsOf(locker).context.endpoints;
   await locker.close();
 
   connect.mockClear();
@@ -66,7 +66,7 @@ test("a closed endpoint neither connects nor closes its store again", async () =
 
 test("a vote has no remaining time if its backend can't tell", async () => {
   const { locker } = await startedStage();
-  const [endpoint] = QuorumLocker.coreOf(locker).endpoints as readonly [Endpoint];
+  const [endpoint] = internalsOf(locker).context.endpoints as readonly [Endpoint];
   const held = { kind: "held", identity: endpoint.server.identity, remainingMs: undefined } as AcquireReply;
   expect(voteReport(endpoint, held, 3)).toStrictEqual({ backend: "b1", vote: "held", elapsedMs: 3 });
 });

@@ -35,7 +35,7 @@ const failing =
 
 async function oneEndpoint() {
   const { stage, locker, process } = await startedStage();
-  const endpoint = internalsOf(locker).core.endpoints[0] as Endpoint;
+  const endpoint = internalsOf(locker).context.endpoints[0] as Endpoint;
   return {
     stage,
     pace: endpoint.pace,

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { memory } from "../../../../../src/backends/memory.js";
 import { createLocker, type Locker } from "../../../../../src/index.js";
-import { QuorumLocker } from "../../../../../src/core/api/quorum-locker.js";
+import { internalsOf } from "../../../../../src/core/locker/internals.js";
 import { startedStage } from "../stage.js";
 
 const KEYS = 600;
@@ -35,7 +35,7 @@ test("a burst has few requests in flight, even on a backend that the quorum does
     await stage.time.advance(10);
     mostInFlight = Math.max(
       mostInFlight,
-      ...QuorumLocker.coreOf(locker).endpoints.map(({ pace }) => pace.inFlight),
+      ...internalsOf(locker).context.endpoints.map(({ pace }) => pace.inFlight),
     );
   }
   expect(mostInFlight).toBeLessThan(320);

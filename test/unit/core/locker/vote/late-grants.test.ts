@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { BackendError } from "../../../../../src/core/errors/errors.js";
-import type { HeldLease } from "../../../../../src/core/locker/hold/held-lease.js";
+import type { HeldLease } from "../../../../../src/core/locker/lease/held-lease.js";
 import type { NetworkDelay } from "../../../../../src/testing/index.js";
 import { createStage, startedClient, startedStage } from "../stage.js";
 import { tryWithDetails } from "../../../../tools/try-with-details.js";

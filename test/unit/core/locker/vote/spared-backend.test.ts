@@ -43,16 +43,16 @@ test.each([-30, -10, 100, 10_000])(
   "isn't blamed for a stall of the time limit and %i ms",
   async (extraMs) => {
     const { stage, locker, links, process } = await sparingClient();
-    const { core } = internalsOf(locker);
+    const { context } = internalsOf(locker);
     links[VOTER]?.hang();
     links[SPARED]?.setDelay({ toMs: [100, 100], backMs: [100, 100] });
     const acquiring = locker.acquire("key", { waitMs: 30_000 });
     await stage.time.advance(0.5);
-    process.stall(core.timeLimitMs(Infinity) + extraMs);
+    process.stall(context.timeLimitMs(Infinity) + extraMs);
     await stage.wait(acquiring);
     await stage.time.advance(5_000);
 
-    const haveFailed = core.endpoints.map(({ health }) => health.latest !== undefined);
+    const haveFailed = context.endpoints.map(({ health }) => health.latest !== undefined);
     expect(haveFailed).toEqual([true, false, false]);
   },
 );

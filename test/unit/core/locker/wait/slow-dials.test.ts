@@ -1,6 +1,6 @@
 /** Which calls wait for a connection that is slow to open, and for how long. */
 import { expect, test, vi } from "vitest";
-import { QuorumLocker } from "../../../../../src/core/api/quorum-locker.js";
+import { internalsOf } from "../../../../../src/core/locker/internals.js";
 import { BackendError, createLocker } from "../../../../../src/index.js";
 import { notConnectedFault } from "../../../../../src/core/store/backend-errors.js";
 import type { Backend } from "../../../../../src/core/store/backend.js";
@@ -265,7 +265,7 @@ test("a long wait doesn't blame servers that are only slow to reconnect", async 
     for (const link of links) link.refuse(undefined);
   });
   const dial = { kind: "dialing", forMs: 1, waitingFor: "the login", isPresumedDown: false, ended } as const;
-  for (const endpoint of QuorumLocker.coreOf(locker).endpoints) {
+  for (const endpoint of internalsOf(locker).context.endpoints) {
     const state = vi.spyOn(endpoint, "connection").mockReturnValue(dial);
     void ended.then(() => state.mockRestore());
   }

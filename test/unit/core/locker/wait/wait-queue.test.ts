@@ -24,7 +24,7 @@ const REFUSED = { asked: 1, mayHaveGranted: () => false } as unknown as LostAtte
 
 /** The wait queue of a new locker with one backend. */
 function queueOn(system: System): WaitQueue {
-  return new WaitQueue(internalsOf(createLocker({ backends: [memory()], system })).core);
+  return new WaitQueue(internalsOf(createLocker({ backends: [memory()], system })).context);
 }
 
 function namesOf(random: number): readonly string[] {

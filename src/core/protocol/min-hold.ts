@@ -1,11 +1,12 @@
 /**
  * The rules that keep a minimum hold, whose lock has no holder to restore it after a data loss.
  *
- * Suppose A, B and C store an hour's hold, and A and B restart a minute apart. Their quarantines only outlast
- * leases, so they would soon grant the key again. A call with a hold therefore applies the quarantine's rule
- * to its own length: **a server's grant only counts if the server has lost no data for the length of the
- * hold.** Such a server would still have any hold that it has stored and that hasn't ended. An earlier hold
- * is on a quorum, so every quorum of counted grants includes a server that would have refused.
+ * Suppose A, B and C store an hour's minimum hold, and A and B restart a minute apart. Their quarantines only
+ * outlast leases, so they would soon grant the key again. A call with a minimum hold therefore applies the
+ * quarantine's rule to its own length: **a server's grant only counts if the server has lost no data for the
+ * length of the hold.** Such a server would still have any minimum hold that it has stored and that hasn't
+ * ended. An earlier minimum hold is on a quorum, so every quorum of counted grants includes a server that
+ * would have refused.
  *
  * A server that is too young may still reply "held", and that counts as ever.
  */
@@ -15,20 +16,20 @@ import { elapsedMs, type Instant } from "./time.js";
 import { grantedAtMs } from "./token.js";
 
 /** What a call with a minimum hold asks of the servers. */
-export interface Hold {
+export interface MinHold {
   readonly lengthMs: number;
   /**
-   * When the call began, if it is a try. A try stands for one period of a job, and must be skipped if a hold
-   * was in force then. So a try gains nothing from waiting until a server has become old enough. A call that
-   * waits for the holder is only concerned with the time of its attempt.
+   * When the call began, if it is a try. A try stands for one period of a job, and must be skipped if a
+   * minimum hold was in force then. So a try gains nothing from waiting until a server has become old enough.
+   * A call that waits for the holder is only concerned with the time of its attempt.
    */
   readonly triedAt: Instant | undefined;
 }
 
 /** How a vote counts for an attempt that began at `sentAt`. `intactSince` is on the local clock too. */
-export function voteForHold(
+export function voteForMinHold(
   vote: Vote,
-  { lengthMs, triedAt }: Hold,
+  { lengthMs, triedAt }: MinHold,
   { intactSince, sentAt }: { readonly intactSince: Instant; readonly sentAt: Instant },
 ): Vote {
   if (vote.kind !== "granted" && vote.kind !== "quarantined") return vote;
@@ -48,20 +49,20 @@ export function mayAgeInTime({ quorum, votes }: Tally, waitLeftMs: number): bool
  * True if a try must no longer run its job. Suppose two hosts try at the same moment, and one is delayed
  * until the other's hold has ended. It finds the key free, although this period's job has run.
  */
-export function isTooLate({ lengthMs, triedAt }: Hold, now: Instant): boolean {
+export function isTooLate({ lengthMs, triedAt }: MinHold, now: Instant): boolean {
   return triedAt !== undefined && elapsedMs(triedAt, now) >= lengthMs;
 }
 
-/** A key is only overdue once it has been held for this much more than the hold. */
+/** A key is only overdue once it has been held for this much more than the minimum hold. */
 const OVERDUE_FRACTION = 1 / 10;
 
 /**
- * For how long the key has been locked, if that is well beyond the hold, and otherwise undefined. `slackMs`
- * covers the clocks' skew and a late expiry. No decision about a lock depends on this.
+ * For how long the key has been locked, if that is well beyond the minimum hold, and otherwise undefined.
+ * `slackMs` covers the clocks' skew and a late expiry. No decision about a lock depends on this.
  */
 export function overdueAgeMs(
   { votes }: Tally,
-  { lengthMs }: Hold,
+  { lengthMs }: MinHold,
   { wallMs, slackMs }: { readonly wallMs: number; readonly slackMs: number },
 ): number | undefined {
   const agesMs = votes.map((vote) => {

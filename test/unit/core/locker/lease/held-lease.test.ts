@@ -2,7 +2,7 @@ import { inspect } from "node:util";
 import { describe, expect, test } from "vitest";
 import { noop } from "../../../../../src/backends/noop.js";
 import { createLocker, type Lease, type LeaseLostError, type Locker } from "../../../../../src/index.js";
-import type { HeldLease } from "../../../../../src/core/locker/hold/held-lease.js";
+import type { HeldLease } from "../../../../../src/core/locker/lease/held-lease.js";
 import { createStage, startedClient, startedStage, type Stage, wipe } from "../stage.js";
 import { tryWithDetails } from "../../../../tools/try-with-details.js";
 

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { memory } from "../../../../../src/backends/memory.js";
 import { BackendError } from "../../../../../src/core/errors/errors.js";
-import { MAX_UNANSWERED } from "../../../../../src/core/locker/hold/renewer.js";
+import { MAX_UNANSWERED } from "../../../../../src/core/locker/lease/renewer.js";
 import type { System, Timer } from "../../../../../src/core/protocol/time.js";
 import type { FastPath } from "../../../../../src/core/store/store.js";
 import { createLocker, type Backend, type Lease } from "../../../../../src/index.js";

@@ -48,20 +48,20 @@ export interface JoinedLease extends MultiLease, Omit<CallbackLease, keyof Multi
 /** `core` is needed if there may be no leases. @internal */
 export function joinLeases(
   leases: readonly HeldLease[],
-  core: HeldLease["core"] = (leases[0] as HeldLease).core,
+  context: HeldLease["context"] = (leases[0] as HeldLease).context,
 ): JoinedLease {
-  return new SeveralLeases(core, leases);
+  return new SeveralLeases(context, leases);
 }
 
 class SeveralLeases implements JoinedLease {
   readonly keys: readonly string[];
   readonly tokens: ReadonlyMap<string, number>;
   readonly #leases: readonly HeldLease[];
-  readonly #core: HeldLease["core"];
+  readonly #context: HeldLease["context"];
   #signal: AbortSignal | undefined;
 
-  constructor(core: HeldLease["core"], leases: readonly HeldLease[]) {
-    this.#core = core;
+  constructor(context: HeldLease["context"], leases: readonly HeldLease[]) {
+    this.#context = context;
     this.keys = leases.map(({ key }) => key);
     this.tokens = new Map(leases.map(({ key, token }) => [key, token]));
     this.#leases = leases;
@@ -75,8 +75,8 @@ class SeveralLeases implements JoinedLease {
     return this.#leases;
   }
 
-  get core(): HeldLease["core"] {
-    return this.#core;
+  get context(): HeldLease["context"] {
+    return this.#context;
   }
 
   get signal(): AbortSignal {
@@ -115,7 +115,7 @@ class SeveralLeases implements JoinedLease {
 
   release(): Promise<ReleaseOutcome> {
     const released = this.releaseInBatch();
-    this.#core.system.eventLoop?.sendNow();
+    this.#context.system.eventLoop?.sendNow();
     return released;
   }
 

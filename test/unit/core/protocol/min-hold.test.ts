@@ -1,5 +1,10 @@
 import { describe, expect, test } from "vitest";
-import { isTooLate, mayAgeInTime, overdueAgeMs, voteForHold } from "../../../../src/core/protocol/hold.js";
+import {
+  isTooLate,
+  mayAgeInTime,
+  overdueAgeMs,
+  voteForMinHold,
+} from "../../../../src/core/protocol/min-hold.js";
 import {
   countVote,
   failureReason,
@@ -26,20 +31,20 @@ function at(intactSince: number, sentAt: number) {
 
 describe("a grant", () => {
   test("counts once the server has lost nothing for the length of the hold", () => {
-    expect(voteForHold(GRANTED, WAITING, at(4_001, 5_000))).toEqual({ kind: "young", remainingMs: 1 });
-    expect(voteForHold(GRANTED, WAITING, at(4_000, 5_000))).toBe(GRANTED);
-    expect(voteForHold(GRANTED, WAITING, at(-Infinity, 0))).toBe(GRANTED);
+    expect(voteForMinHold(GRANTED, WAITING, at(4_001, 5_000))).toEqual({ kind: "young", remainingMs: 1 });
+    expect(voteForMinHold(GRANTED, WAITING, at(4_000, 5_000))).toBe(GRANTED);
+    expect(voteForMinHold(GRANTED, WAITING, at(-Infinity, 0))).toBe(GRANTED);
   });
 
   test("never counts for a try if the server was too young when the try began", () => {
-    expect(voteForHold(GRANTED, TRYING, at(4_001, 5_900)).kind).toBe("young");
-    expect(voteForHold(GRANTED, TRYING, at(4_000, 5_900))).toBe(GRANTED);
+    expect(voteForMinHold(GRANTED, TRYING, at(4_001, 5_900)).kind).toBe("young");
+    expect(voteForMinHold(GRANTED, TRYING, at(4_000, 5_900))).toBe(GRANTED);
   });
 });
 
 test("a young server is out for its quarantine or until it is old enough, whichever is later", () => {
   const waitOf = (remainingMs: number) =>
-    voteForHold({ kind: "quarantined", remainingMs }, WAITING, at(0, 300));
+    voteForMinHold({ kind: "quarantined", remainingMs }, WAITING, at(0, 300));
   expect([waitOf(100), waitOf(900)]).toEqual(
     [700, 900].map((remainingMs) => ({ kind: "young", remainingMs })),
   );
@@ -48,7 +53,7 @@ test("a young server is out for its quarantine or until it is old enough, whiche
 test.each([HELD, FAULT, { kind: "blank" } as const])(
   "a young server's reply $kind stays as it is",
   (vote) => {
-    expect(voteForHold(vote, TRYING, at(4_999, 5_000))).toBe(vote);
+    expect(voteForMinHold(vote, TRYING, at(4_999, 5_000))).toBe(vote);
   },
 );
 

@@ -11,7 +11,7 @@ import type { Reporter } from "../report/reporter.js";
 /** A lease that is only renewed by default has probably been forgotten after this time. */
 const LONG_HOLD_MINUTES = 10;
 
-export class HoldWarnings {
+export class LeaseWarnings {
   readonly #reporter: Reporter;
   readonly #isManual: boolean;
   readonly #keepAlive: boolean;

@@ -1,8 +1,8 @@
 /** `openLocker` fails the start of a process whose list or settings the servers refuse. */
 import { describe, expect, test } from "vitest";
-import { rejectOtherSettings } from "../../../../../src/core/locker/query/stored-settings.js";
-import { QuorumLocker } from "../../../../../src/core/api/quorum-locker.js";
-import { createStage, type Client, type Stage } from "../stage.js";
+import { rejectOtherSettings } from "../../../../src/core/api/stored-settings.js";
+import { internalsOf } from "../../../../src/core/locker/internals.js";
+import { createStage, type Client, type Stage } from "../locker/stage.js";
 
 async function inUse(n = 3): Promise<Stage> {
   const stage = createStage({ n });
@@ -15,7 +15,7 @@ async function inUse(n = 3): Promise<Stage> {
 
 describe("the start of a process", () => {
   function start(stage: Stage, { locker, process }: Client): Promise<void> {
-    return stage.wait(rejectOtherSettings(QuorumLocker.coreOf(locker).resolved, process));
+    return stage.wait(rejectOtherSettings(internalsOf(locker).context.resolved, process));
   }
 
   test("fails if distant servers store another maxValidityMs", async () => {

@@ -20,10 +20,6 @@ interface Use {
   pausedUntil: Instant | undefined;
 }
 
-export interface WithFairness {
-  readonly fairnessPause: FairnessPause;
-}
-
 export class FairnessPause {
   readonly #system: System;
   readonly #isNeeded: () => boolean;

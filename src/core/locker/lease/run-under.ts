@@ -23,7 +23,7 @@ export async function runUnder<T, Held extends CallbackLease>(
     // An event listener may have stalled the process since the lock was won.
     lease.assertHeld();
     // A shared lease outlasts its locker only for the callbacks that were running.
-    if (lease.core.closing.interrupted()) throw new ClosedError();
+    if (lease.context.closing.interrupted()) throw new ClosedError();
     // If the callback throws, its own error is more useful to the caller than a lost lease.
     const scope = new CallbackScope(lease, options);
     hasStarted = true;

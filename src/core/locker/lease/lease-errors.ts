@@ -11,12 +11,9 @@ import { formatKey, formatMs } from "../../errors/format.js";
 import { checkTtl } from "../../options/checks.js";
 import { longestExtensionMs } from "../../protocol/owner.js";
 import { validityMs, type ClockBounds } from "../../protocol/validity.js";
-import type { WithSystem, WithSettings } from "../parts.js";
-import type { WithServers } from "../servers/servers.js";
+import type { LockerContext } from "../context.js";
 import type { Lease } from "../lease.js";
 import { availabilityAtFailure, completeVotes } from "../status/availability.js";
-
-type Parts = WithSystem & WithSettings & WithServers;
 
 /** Why a lease has expired, if we can tell. */
 export interface LossCause {
@@ -31,11 +28,11 @@ export interface LossCause {
  * left, so a block that took less than half of it can't be the cause by itself.
  */
 export function causeOfExpiry(
-  core: Parts,
+  context: LockerContext,
   { blockedMs, ttlMs }: { readonly blockedMs: number; readonly ttlMs: number },
 ): LossCause {
-  const wasBlocked = blockedMs >= validityMs(ttlMs, core.clockBounds) / 2;
-  const { hasQuorum, impaired } = availabilityAtFailure(core);
+  const wasBlocked = blockedMs >= validityMs(ttlMs, context.clockBounds) / 2;
+  const { hasQuorum, impaired } = availabilityAtFailure(context);
   return {
     ...(wasBlocked && { blockedMs: Math.floor(blockedMs) }),
     ...(!hasQuorum && impaired.length > 0 && { outage: mainCause(impaired).cause }),
@@ -72,15 +69,15 @@ export function checkExtension(ttlMs: number, owner: string, { maxValidityMs }: 
 }
 
 export function notExtendedError(
-  core: Parts,
+  context: LockerContext,
   {
     key,
     votes,
     waitedMs,
   }: { readonly key: string; readonly votes: readonly VoteReport[]; readonly waitedMs: number },
 ): QuorumLockError {
-  const data = { key, votes: completeVotes(core, votes), attempts: 1, waitedMs, retryAfterMs: undefined };
-  return core.servers.problem() ?? new NoQuorumError(data);
+  const data = { key, votes: completeVotes(context, votes), attempts: 1, waitedMs, retryAfterMs: undefined };
+  return context.servers.problem() ?? new NoQuorumError(data);
 }
 
 export function notDetachableError(key: string): InvalidOptionError {

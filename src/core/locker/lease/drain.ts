@@ -6,9 +6,9 @@
  * `AsyncLocalStorage`, which slows down every promise in the process from its first use.
  */
 import { AsyncLocalStorage } from "node:async_hooks";
-import { createInterruption, type Interruption } from "./time/interruption.js";
-import { CALL_KINDS } from "../options/call-kinds.js";
-import type { ResolvedAcquire } from "../options/calls.js";
+import { createInterruption, type Interruption } from "../time/interruption.js";
+import { CALL_KINDS } from "../../options/call-kinds.js";
+import type { ResolvedAcquire } from "../../options/calls.js";
 
 export class Drain {
   readonly #draining: Interruption;
@@ -37,7 +37,7 @@ export class Drain {
   }
 
   /** True if the drain has begun, and serves new calls for as long as this lease lasts. */
-  isHeldOpenBy(lease: object): boolean {
+  isKeptOpenBy(lease: object): boolean {
     return this.#earlier?.has(lease) === true;
   }
 

@@ -12,8 +12,7 @@ import { isEnough, majority } from "../../protocol/quorum.js";
 import { after, elapsedMs, type Instant } from "../../protocol/time.js";
 import type { Backend } from "../../store/backend.js";
 import { retryDelayMs } from "../../tuning/backoff.js";
-import type { WithSystem, WithSettings, WithReporter, WithLifecycle } from "../parts.js";
-import type { WithServers } from "../servers/servers.js";
+import type { LockerContext } from "../context.js";
 import { awaitConnections } from "../query/await-connections.js";
 import { shortHash } from "../short-hash.js";
 import type { DetachOptions, ReleaseOutcome } from "../lease.js";
@@ -21,8 +20,6 @@ import { anyOf, createInterruption, sleep } from "../time/interruption.js";
 import type { ExtensionOutcome } from "../vote/extend.js";
 import { releaseLock } from "../vote/release.js";
 import { ReplicatedLock } from "../vote/replicated-lock.js";
-
-type Parts = WithSystem & WithSettings & WithReporter & WithLifecycle & WithServers;
 
 export interface DetachedLock {
   readonly key: string;
@@ -54,7 +51,7 @@ export function resolveDetach(options: DetachOptions): { readonly mayEndEarly: b
  * Suppose A, B and C keep their locks in memory, and an operator restarts one after the other. A quarantine
  * only outlasts a lease, and no holder is left to restore the lock. So A and B then grant it again.
  */
-export function checkCanLast({ resolved: { backends }, clockBounds }: WithSettings, key: string): void {
+export function checkCanLast({ resolved: { backends }, clockBounds }: LockerContext, key: string): void {
   if (isEnough(majority(backends.length), backends, keepsLocks)) return;
 
   const names = backends.filter((each) => !keepsLocks(each)).map(({ name }) => name);
@@ -70,15 +67,20 @@ export function checkCanLast({ resolved: { backends }, clockBounds }: WithSettin
  * Throws `NO_QUORUM` unless such a majority has confirmed the lock. Suppose A and B are durable, but only A
  * and C have answered. Once C has restarted, B and C would grant the key.
  */
-export function checkLasts(core: Parts, key: string, outcome: ExtensionOutcome, startedAt: Instant): void {
-  const { backends } = core.resolved;
+export function checkLasts(
+  context: LockerContext,
+  key: string,
+  outcome: ExtensionOutcome,
+  startedAt: Instant,
+): void {
+  const { backends } = context.resolved;
   const votes = outcome.votes();
   const durable = votes.filter((_, i) => keepsLocks(backends[i] as Backend));
   const missing = durable.filter(({ vote }) => vote !== "granted").map(({ backend }) => backend);
   if (durable.length - missing.length >= majority(backends.length)) return;
 
   throw new NoQuorumError(
-    { key, votes, attempts: 1, waitedMs: elapsedMs(startedAt, core.system.now()) },
+    { key, votes, attempts: 1, waitedMs: elapsedMs(startedAt, context.system.now()) },
     {
       cause: `too few durable backends confirmed it (missing: ${missing.join(", ")}), so it was not detached`,
       nextStep: "you still hold the lease, so call detach again or release it",
@@ -125,10 +127,10 @@ export function parseDetached(text: unknown): DetachedLock {
  * its data, B and C would grant the key again.
  */
 export async function confirmEverywhere(
-  { core, remainingMs }: { readonly core: Parts; readonly remainingMs: number },
+  { context, remainingMs }: { readonly context: LockerContext; readonly remainingMs: number },
   confirm: () => Promise<ExtensionOutcome>,
 ): Promise<ExtensionOutcome> {
-  const { system, resolved, closing, clockBounds } = core;
+  const { system, resolved, closing, clockBounds } = context;
   const deadlineMs = renewalAllowanceMs(clockBounds.maxValidityMs);
   const untilAt = after(system.now(), Math.min(PATIENCE_IN_ATTEMPTS * deadlineMs, remainingMs / 3));
   const leftMs = (): number => Math.max(0, elapsedMs(system.now(), untilAt));
@@ -151,12 +153,15 @@ export async function confirmEverywhere(
 }
 
 /** See `Locker.releaseDetached`. This may be the first request of its process. */
-export async function releaseDetached(core: Parts, detached: DetachedLock): Promise<ReleaseOutcome> {
-  await awaitConnections(core, "quorum");
-  if (core.closing.interrupted()) throw new ClosedError();
+export async function releaseDetached(
+  context: LockerContext,
+  detached: DetachedLock,
+): Promise<ReleaseOutcome> {
+  await awaitConnections(context, "quorum");
+  if (context.closing.interrupted()) throw new ClosedError();
 
-  const ttlMs = longestExtensionMs(detached.owner, core.clockBounds.maxValidityMs);
-  const lock = new ReplicatedLock(core, detached);
+  const ttlMs = longestExtensionMs(detached.owner, context.clockBounds.maxValidityMs);
+  const lock = new ReplicatedLock(context, detached);
   lock.assumeEverywhere(ttlMs);
-  return releaseLock(core, lock, core.timeLimitMs(ttlMs));
+  return releaseLock(context, lock, context.timeLimitMs(ttlMs));
 }

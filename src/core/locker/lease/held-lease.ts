@@ -25,9 +25,7 @@ import { after, elapsedMs, latest, type Instant, type System } from "../../proto
 import { lossInstant, trustedTtlMs, validityMs } from "../../protocol/validity.js";
 import { COPY_DELAY_MS } from "../../tuning/constants.js";
 import { renewalDelayMs } from "../../tuning/renewal-delay.js";
-import type { WithSystem, WithSettings, WithReporter, WithLifecycle } from "../parts.js";
-import type { WithServers } from "../servers/servers.js";
-import type { WithFairness } from "../wait/fairness-pause.js";
+import type { LockerContext } from "../context.js";
 import type { DetachOptions, ExtendOptions, Lease, LeaseJson, ReleaseOutcome } from "../lease.js";
 import { shownOwner } from "../report/events.js";
 import { createCallbackController, orTimeout } from "../time/interruption.js";
@@ -51,9 +49,7 @@ import {
   type LossCause,
 } from "./lease-errors.js";
 import { LeaseReporter } from "./lease-reporter.js";
-import { bucketOf, type Renewer, type Watched } from "./renewer.js";
-
-type Parts = WithSystem & WithSettings & WithReporter & WithLifecycle & WithServers & WithFairness;
+import { bucketOf, type Watched } from "./renewer.js";
 
 const EXTEND_OPTIONS = optionNames<ExtendOptions>({ ttlMs: true });
 
@@ -64,19 +60,6 @@ const REST_OF_TTL = Infinity;
 
 type State = LeaseJson["state"];
 
-/** What the leases of one locker share. */
-export interface LeaseContext {
-  readonly core: Parts;
-  readonly renewer: Renewer<HeldLease>;
-  /** Called once, before any listener learns of the end. */
-  onEnding(lease: HeldLease): void;
-  /** Called when a release starts, and when it has ended. */
-  onReleasing(): void;
-  onReleased(): void;
-  /** See {@link HeldLease.keepPastClose}. */
-  keep(lease: HeldLease): void;
-}
-
 export class HeldLease implements Lease, Watched, LeasePart {
   /** The key as the caller knows it. `lockKey` is the key on the backends. */
   key: string;
@@ -86,7 +69,7 @@ export class HeldLease implements Lease, Watched, LeasePart {
   readonly #asyncContext: AsyncContext = currentContext();
   readonly #reporter: LeaseReporter;
   readonly #lock: ReplicatedLock;
-  readonly #context: LeaseContext;
+  readonly #context: LockerContext;
   readonly #system: System;
   /** The caller holds the lease itself, so no callback is known to depend on it. */
   readonly #isManual: boolean;
@@ -117,8 +100,8 @@ export class HeldLease implements Lease, Watched, LeasePart {
   #releasing: Promise<ReleaseOutcome> | undefined;
   #afterRelease: (() => void) | undefined;
 
-  constructor(acquired: Acquired, context: LeaseContext, options: ResolvedAcquire) {
-    const { core, renewer } = context;
+  constructor(context: LockerContext, acquired: Acquired, options: ResolvedAcquire) {
+    const { renewer } = context.heldLeases;
     const { grant } = acquired;
     this.key = grant.lock.key;
     this.token = Number(grant.token);
@@ -128,14 +111,14 @@ export class HeldLease implements Lease, Watched, LeasePart {
     this.#reporter = new LeaseReporter(this, acquired, options);
     this.#lock = grant.lock;
     this.#context = context;
-    this.#system = core.system;
+    this.#system = context.system;
     this.#isManual = CALL_KINDS[options.callKind].heldBy === "application";
     this.#ttlMs = grant.ttlMs;
     this.#blockedBeforeMs = renewer.blockedMs;
   }
 
-  get core(): Parts {
-    return this.#context.core;
+  get context(): LockerContext {
+    return this.#context;
   }
 
   /**
@@ -182,7 +165,7 @@ export class HeldLease implements Lease, Watched, LeasePart {
 
   /** When the lease counts as lost unless it is extended. */
   get lossAt(): Instant {
-    return lossInstant(this.#validUntil, validityMs(this.#validTtlMs, this.core.clockBounds));
+    return lossInstant(this.#validUntil, validityMs(this.#validTtlMs, this.context.clockBounds));
   }
 
   /** How long ago the lock was won. */
@@ -202,7 +185,7 @@ export class HeldLease implements Lease, Watched, LeasePart {
     const remainingMs = this.remainingMs;
 
     if (this.#state !== "held") throw this.#lossError(this.#state);
-    if (remainingMs < forMs) throw tooShortError(this, { remainingMs, forMs }, this.core.clockBounds);
+    if (remainingMs < forMs) throw tooShortError(this, { remainingMs, forMs }, this.context.clockBounds);
   }
 
   /** Reads the clock, and marks the lease as lost if it has expired. */
@@ -223,7 +206,7 @@ export class HeldLease implements Lease, Watched, LeasePart {
     rejectUnknownOptions(options, EXTEND_OPTIONS, "the options of extend");
     const { ttlMs } = options;
     const wantedMs =
-      ttlMs === undefined ? this.#ttlMs : checkExtension(ttlMs, this.#lock.owner, this.core.clockBounds);
+      ttlMs === undefined ? this.#ttlMs : checkExtension(ttlMs, this.#lock.owner, this.context.clockBounds);
 
     const startedAt = this.#system.now();
     const extending = this.extendOnce(wantedMs);
@@ -237,7 +220,7 @@ export class HeldLease implements Lease, Watched, LeasePart {
     if (kind === "extended") return;
 
     const waitedMs = elapsedMs(startedAt, this.#system.now());
-    throw notExtendedError(this.core, { key: this.key, votes: votes(), waitedMs });
+    throw notExtendedError(this.context, { key: this.key, votes: votes(), waitedMs });
   }
 
   /** Extensions run one at a time, so that the replies to two of them can never add up to a quorum. */
@@ -255,22 +238,22 @@ export class HeldLease implements Lease, Watched, LeasePart {
     if (this.#state !== "held")
       return { kind: "over", votes: () => [], allAnswered: () => Promise.resolve() };
 
-    const { core, validUntil } = this;
+    const { context, validUntil } = this;
     // If a confirmation asked for the whole TTL, a lock that nobody releases would never end.
     const askedMs = wantedMs === REST_OF_TTL ? this.#restOfTtlMs(now) : wantedMs;
     // Suppose A and B restart, and get the lock back with only its usual TTL. If the process then died, they
     // would grant the key before the minimum hold is over.
-    const ttlMs = Math.max(askedMs, this.#lock.restOfHoldMs());
+    const ttlMs = Math.max(askedMs, this.#lock.restOfMinHoldMs());
 
     // If the extension is longer than the current TTL, its deadline must still leave time for a retry.
     const shorterMs = Math.min(ttlMs, this.#validTtlMs);
     const isRenewed = this.#keepAliveTtlMs > 0 || wantedMs === REST_OF_TTL;
-    const extending = extendLock(core, {
+    const extending = extendLock(context, {
       lock: this.#lock,
       token: BigInt(this.token),
       ttlMs,
-      deadlineMs: core.timeLimitMs(shorterMs),
-      lateVoteMs: core.lateVoteMs(shorterMs, isRenewed),
+      deadlineMs: context.timeLimitMs(shorterMs),
+      lateVoteMs: context.lateVoteMs(shorterMs, isRenewed),
       // Only a lock that is long, or about to be detached, is confirmed for the rest of its TTL.
       outlivesHolder: wantedMs === REST_OF_TTL,
       onOverdue: (outcome) => this.#onAtRisk(outcome),
@@ -279,7 +262,7 @@ export class HeldLease implements Lease, Watched, LeasePart {
     // Whatever runs next may block the event loop until the lock has expired.
     this.#system.eventLoop?.hurry();
 
-    const { blockedMs } = this.#context.renewer;
+    const { blockedMs } = this.#context.heldLeases.renewer;
     const outcome = await extending;
     if (outcome.kind === "extended") this.#blockedBeforeMs = blockedMs;
     return this.#onExtension(outcome, ttlMs);
@@ -304,7 +287,7 @@ export class HeldLease implements Lease, Watched, LeasePart {
   }
 
   #moveExpiry({ sentAt, validUntil }: SentExtension, ttlMs: number): void {
-    const { endpoints, quorum, reporter } = this.core;
+    const { endpoints, quorum, reporter } = this.context;
     const [token, size] = [BigInt(this.token), endpoints.length];
     if (validUntil !== this.#validUntil) {
       const broken = brokenBy({ token, fence: 0n, quorum, size, sentAt, ttlMs, validUntil });
@@ -318,7 +301,7 @@ export class HeldLease implements Lease, Watched, LeasePart {
 
     // The confirmations of a long lock end once the validity covers the rest. They round down.
     const endsAt = latest(this.#ttlEndsAt ?? sentAt, after(sentAt, ttlMs));
-    const isCovered = elapsedMs(sentAt, endsAt) < trustedTtlMs(ttlMs, this.core.clockBounds) + 1;
+    const isCovered = elapsedMs(sentAt, endsAt) < trustedTtlMs(ttlMs, this.context.clockBounds) + 1;
     this.#ttlEndsAt = isCovered ? undefined : endsAt;
     this.#failures = 0;
     this.#isCopied = true;
@@ -327,7 +310,7 @@ export class HeldLease implements Lease, Watched, LeasePart {
 
   /** See {@link REST_OF_TTL}. At least 1, because a TTL of 0 would only raise the counter. */
   #restOfTtlMs(now: Instant): number {
-    const marginMs = this.#validTtlMs - validityMs(this.#validTtlMs, this.core.clockBounds);
+    const marginMs = this.#validTtlMs - validityMs(this.#validTtlMs, this.context.clockBounds);
     return Math.max(1, Math.floor(elapsedMs(now, this.#ttlEndsAt ?? after(this.#validUntil, marginMs))));
   }
 
@@ -350,7 +333,7 @@ export class HeldLease implements Lease, Watched, LeasePart {
   onDue(now: Instant): void {
     if (now >= this.lossAt) return this.lose("expired");
     this.#renewAt = Infinity;
-    void this.#context.renewer.limit(async () => {
+    void this.#context.heldLeases.renewer.limit(async () => {
       const ttlMs = this.#renewalTtlMs();
       if (ttlMs === 0 || (await this.extendOnce(ttlMs)).kind === "extended") return;
       this.#failures++;
@@ -363,7 +346,7 @@ export class HeldLease implements Lease, Watched, LeasePart {
     if (this.#isCopied || this.#state !== "held" || elapsedMs(this.#wonAt, now) < COPY_DELAY_MS) return;
     this.#isCopied = true;
     const ttlMs = this.#restOfTtlMs(now);
-    copyLock(this.core, { lock: this.#lock, token: BigInt(this.token), ttlMs, outlivesHolder: false });
+    copyLock(this.context, { lock: this.#lock, token: BigInt(this.token), ttlMs, outlivesHolder: false });
   }
 
   /** 0 if the lease is only watched. */
@@ -373,7 +356,7 @@ export class HeldLease implements Lease, Watched, LeasePart {
 
   #schedule(): void {
     if (this.#state !== "held") return;
-    const { clockBounds, resolved } = this.core;
+    const { clockBounds, resolved } = this.context;
     const [now, ttlMs] = [this.#system.now(), this.#renewalTtlMs()];
     const state = {
       remainingMs: elapsedMs(now, this.#validUntil),
@@ -382,7 +365,7 @@ export class HeldLease implements Lease, Watched, LeasePart {
       failoverMs: resolved.failoverMs,
     };
     this.#renewAt = ttlMs === 0 ? Infinity : bucketOf(now, renewalDelayMs(state, this.#system.random()));
-    this.#context.renewer.watch(this, now);
+    this.#context.heldLeases.renewer.watch(this, now);
   }
 
   /** From now on, renewals and `extend()` ask for this TTL. */
@@ -402,7 +385,7 @@ export class HeldLease implements Lease, Watched, LeasePart {
    */
   keepPastClose(): LeaseLostError | undefined {
     if (this.remainingMs === 0) return undefined;
-    this.#context.keep(this);
+    this.#context.heldLeases.keep(this);
     return this.#lossError("closed");
   }
 
@@ -437,24 +420,24 @@ export class HeldLease implements Lease, Watched, LeasePart {
   }
 
   #releaseOnce(extending: Promise<unknown> | undefined): Promise<ReleaseOutcome> {
-    this.#context.onReleasing();
+    this.#context.heldLeases.onReleasing();
     // The cheap clock is enough, since this only decides whether the lease is reported as lost.
     this.#expireAt(this.#system.now());
     if (this.#state === "held") this.#end("released");
 
     // An extension that arrived after the release could recreate the lock, so wait for the one in flight.
     if (extending === undefined) return this.#releaseNow();
-    const deadlineMs = renewalAllowanceMs(trustedTtlMs(this.#ttlMs, this.core.clockBounds));
+    const deadlineMs = renewalAllowanceMs(trustedTtlMs(this.#ttlMs, this.context.clockBounds));
     return orTimeout(this.#system, deadlineMs, extending).then(() => this.#releaseNow());
   }
 
   #releaseNow(): Promise<ReleaseOutcome> {
-    const { core } = this;
-    core.fairnessPause.onReleasing(this.lockKey, this.heldMs());
+    const { context } = this;
+    context.fairnessPause.onReleasing(this.lockKey, this.heldMs());
 
-    return releaseLock(core, this.#lock, core.timeLimitMs(this.#ttlMs)).then((outcome) => {
-      this.#context.onReleased();
-      core.fairnessPause.onReleased(this.lockKey);
+    return releaseLock(context, this.#lock, context.timeLimitMs(this.#ttlMs)).then((outcome) => {
+      this.#context.heldLeases.onReleased();
+      context.fairnessPause.onReleased(this.lockKey);
       this.reporter.onReleased(outcome, { wasLost: isLost(this.#state) });
       this.#afterRelease?.();
       return outcome;
@@ -479,12 +462,12 @@ export class HeldLease implements Lease, Watched, LeasePart {
 
     const startedAt = this.#system.now();
     const needsDisks = (): boolean =>
-      !mayEndEarly && this.#restOfTtlMs(this.#system.now()) > this.core.clockBounds.maxValidityMs;
-    if (needsDisks()) checkCanLast(this.core, this.key);
+      !mayEndEarly && this.#restOfTtlMs(this.#system.now()) > this.context.clockBounds.maxValidityMs;
+    if (needsDisks()) checkCanLast(this.context, this.key);
     const outcome = await confirmEverywhere(this, () => this.extendOnce(REST_OF_TTL));
     this.#readClock();
     this.#assertExtended(outcome, startedAt);
-    if (needsDisks()) checkLasts(this.core, this.key, outcome, startedAt);
+    if (needsDisks()) checkLasts(this.context, this.key, outcome, startedAt);
 
     this.abandon();
     return formatDetached(this.#lock);
@@ -519,12 +502,12 @@ export class HeldLease implements Lease, Watched, LeasePart {
     if (this.#state === "released") return;
     this.lose("revoked");
     this.keepLockUntil(undefined);
-    await releaseLock(this.core, this.#lock, this.core.timeLimitMs(this.#ttlMs));
+    await releaseLock(this.context, this.#lock, this.context.timeLimitMs(this.#ttlMs));
   }
 
   #causeOfExpiry(): LossCause {
-    const blockedMs = this.#context.renewer.countBlockedMs() - this.#blockedBeforeMs;
-    return causeOfExpiry(this.core, { blockedMs, ttlMs: this.#validTtlMs });
+    const blockedMs = this.#context.heldLeases.renewer.countBlockedMs() - this.#blockedBeforeMs;
+    return causeOfExpiry(this.context, { blockedMs, ttlMs: this.#validTtlMs });
   }
 
   /**
@@ -548,10 +531,10 @@ export class HeldLease implements Lease, Watched, LeasePart {
   /** The only way out of the state "held". */
   #end(state: Exclude<State, "held">): void {
     this.#state = state;
-    this.#context.onEnding(this);
+    this.#context.heldLeases.onEnding(this);
     this.#lock.end();
-    this.#context.renewer.remove(this);
-    this.core.drain.onLeaseEnded(this);
+    this.#context.heldLeases.renewer.remove(this);
+    this.context.drain.onLeaseEnded(this);
   }
 
   // The loss signal

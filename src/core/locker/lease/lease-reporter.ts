@@ -12,8 +12,7 @@ import { CALL_KINDS } from "../../options/call-kinds.js";
 import type { ResolvedAcquire } from "../../options/calls.js";
 import { elapsedMs, type Instant } from "../../protocol/time.js";
 import { validityMs } from "../../protocol/validity.js";
-import type { WithSystem, WithSettings, WithReporter } from "../parts.js";
-import type { WithServers } from "../servers/servers.js";
+import type { LockerContext } from "../context.js";
 import type { Lease, ReleaseOutcome } from "../lease.js";
 import { completeVotes } from "../status/availability.js";
 import {
@@ -25,11 +24,11 @@ import {
   type Reports,
 } from "../report/events.js";
 import type { Acquired } from "../vote/outcome.js";
-import type { HoldWarnings } from "./hold-warnings.js";
+import type { LeaseWarnings } from "./lease-warnings.js";
 import type { LossCause } from "./lease-errors.js";
 
 type ReportedLease = Lease & {
-  readonly core: WithSystem & WithSettings & WithReporter & WithServers;
+  readonly context: LockerContext;
   readonly asyncContext: AsyncContext;
   readonly validUntil: Instant;
   heldMs(): number;
@@ -38,7 +37,7 @@ type ReportedLease = Lease & {
 export class LeaseReporter {
   readonly #lease: ReportedLease;
   readonly #owner: string;
-  #warnings: HoldWarnings | undefined;
+  #warnings: LeaseWarnings | undefined;
   /** What the event "acquired" will say. It is dropped then, so that the attempt can be garbage-collected. */
   #unannounced: { readonly acquired: Acquired; readonly options: ResolvedAcquire } | undefined;
 
@@ -56,12 +55,12 @@ export class LeaseReporter {
     return this.#unannounced !== undefined;
   }
 
-  get warnings(): HoldWarnings | undefined {
+  get warnings(): LeaseWarnings | undefined {
     return this.#warnings;
   }
 
   /** Call this when a call returns the lease, or is about to run a callback under it. */
-  warnWith(warnings: HoldWarnings | undefined): void {
+  warnWith(warnings: LeaseWarnings | undefined): void {
     this.#warnings = warnings;
   }
 
@@ -71,7 +70,7 @@ export class LeaseReporter {
     const { acquired, options } = this.#unannounced;
     this.#unannounced = undefined;
 
-    const { reporter, clockBounds } = this.#lease.core;
+    const { reporter, clockBounds } = this.#lease.context;
     reporter.emit("acquired", () =>
       this.event({
         validityMs: validityMs(options.ttlMs, clockBounds),
@@ -91,9 +90,9 @@ export class LeaseReporter {
 
   /** An extension has failed or is overdue. */
   onAtRisk(votes: () => readonly VoteReport[]): void {
-    const { core } = this.#lease;
+    const { context } = this.#lease;
     this.#emit("atRisk", () =>
-      this.event({ remainingMs: this.#remainingMs(), votes: completeVotes(core, votes()) }),
+      this.event({ remainingMs: this.#remainingMs(), votes: completeVotes(context, votes()) }),
     );
   }
 
@@ -107,11 +106,11 @@ export class LeaseReporter {
 
   /** The holder may never see `LEASE_LOST`: its callback may throw another error, or it may be a leader. */
   #warnOfBlock(blockedMs: number): void {
-    const { key, core, asyncContext } = this.#lease;
-    if (core.reporter.recordIncident("blocked") === "ongoing") return;
-    const why = blockedExplanation(blockedMs, core.clockBounds.maxValidityMs);
+    const { key, context, asyncContext } = this.#lease;
+    if (context.reporter.recordIncident("blocked") === "ongoing") return;
+    const why = blockedExplanation(blockedMs, context.clockBounds.maxValidityMs);
     const message = explained(`lock ${formatKey(key)} was lost`, why);
-    asyncContext.runInAsyncScope(() => core.reporter.warn({ code: "EVENT_LOOP_BLOCKED", message, key }));
+    asyncContext.runInAsyncScope(() => context.reporter.warn({ code: "EVENT_LOOP_BLOCKED", message, key }));
   }
 
   /** A guard tells every part of a lease, and the one with the rejected key reports it. */
@@ -150,12 +149,12 @@ export class LeaseReporter {
   }
 
   #remainingMs(): number {
-    return elapsedMs(this.#lease.core.system.now(), this.#lease.validUntil);
+    return elapsedMs(this.#lease.context.system.now(), this.#lease.validUntil);
   }
 
   #emit<Name extends LockerEventName>(name: Name, event: () => Reports[Name]): void {
-    const { core, asyncContext } = this.#lease;
-    if (!this.isQuiet) asyncContext.runInAsyncScope(() => core.reporter.emit(name, event));
+    const { context, asyncContext } = this.#lease;
+    if (!this.isQuiet) asyncContext.runInAsyncScope(() => context.reporter.emit(name, event));
   }
 
   #notifyEnded(end: LeaseEnd): void {
@@ -163,12 +162,12 @@ export class LeaseReporter {
   }
 
   #notify(notify: (observer: LockObserver) => void): void {
-    const { core, asyncContext } = this.#lease;
-    if (this.isQuiet || !core.reporter.isObserved) return;
-    asyncContext.runInAsyncScope(() => core.reporter.notifyObservers(notify));
+    const { context, asyncContext } = this.#lease;
+    if (this.isQuiet || !context.reporter.isObserved) return;
+    asyncContext.runInAsyncScope(() => context.reporter.notifyObservers(notify));
   }
 
-  #warn(warn: (warnings: HoldWarnings) => void): void {
+  #warn(warn: (warnings: LeaseWarnings) => void): void {
     const warnings = this.#warnings;
     if (warnings !== undefined) this.#lease.asyncContext.runInAsyncScope(() => warn(warnings));
   }

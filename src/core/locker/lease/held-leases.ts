@@ -5,25 +5,21 @@
 import { ClosedError, type LocalLease } from "../../errors/errors.js";
 import { CALL_KINDS } from "../../options/call-kinds.js";
 import type { ResolvedAcquire } from "../../options/calls.js";
+import type { LockerContext } from "../context.js";
 import type { Acquired } from "../vote/outcome.js";
-import type { WithSystem, WithSettings, WithReporter, WithLifecycle } from "../parts.js";
-import type { WithServers } from "../servers/servers.js";
-import type { WithFairness } from "../wait/fairness-pause.js";
-import { HeldLease, type LeaseContext } from "./held-lease.js";
+import { HeldLease } from "./held-lease.js";
 import { releaseLock } from "../vote/release.js";
 import { Renewer } from "./renewer.js";
 import { ForgottenLeases } from "./forgotten-leases.js";
-import { HoldWarnings } from "./hold-warnings.js";
-
-type Parts = WithSystem & WithSettings & WithReporter & WithLifecycle & WithServers & WithFairness;
+import { LeaseWarnings } from "./lease-warnings.js";
 
 /** The deadline for releasing a lock that was won while the locker was closing. */
 const RELEASE_WITHIN_MS = 1_000;
 /** An index slows down every acquire, so there is only one if a search would cover more leases than this. */
 const MAX_SEARCHED = 1_000;
 
-export class HeldLeases implements LeaseContext {
-  readonly core: Parts;
+export class HeldLeases {
+  readonly context: LockerContext;
   readonly renewer: Renewer<HeldLease>;
   /** The number of releases in flight. */
   #releasing = 0;
@@ -31,23 +27,21 @@ export class HeldLeases implements LeaseContext {
    * The number of held leases that are part of a recipe, and so have no events, logs or metrics of their own.
    */
   #quiet = 0;
-  readonly #onLease: () => void;
   readonly #forgotten: ForgottenLeases;
   /** The leases of callbacks that were running when the locker closed. They don't keep the process alive. */
   readonly #kept = new Set<HeldLease>();
   readonly #onUnused: (() => void)[] = [];
   #byKey: Map<string, HeldLease> | undefined;
 
-  constructor(core: Parts, onLease: () => void) {
-    this.core = core;
-    this.renewer = new Renewer(core.system, () => this.#forgotten.onTick(this.renewer.leases));
-    this.#onLease = onLease;
-    this.#forgotten = new ForgottenLeases(core.system.refs);
-    core.servers.watchRivalStamps(() => this.#revokeOnRivalStamp());
+  constructor(context: LockerContext) {
+    this.context = context;
+    this.renewer = new Renewer(context.system, () => this.#forgotten.onTick(this.renewer.leases));
+    this.#forgotten = new ForgottenLeases(context.system.refs);
+    context.servers.watchRivalStamps(() => this.#revokeOnRivalStamp());
   }
 
   onEnding(lease: HeldLease): void {
-    if (!this.#kept.delete(lease)) this.core.system.refs?.unref();
+    if (!this.#kept.delete(lease)) this.context.system.refs?.unref();
     if (lease.reporter.isQuiet) this.#quiet--;
     if (this.#byKey?.get(lease.lockKey) === lease) this.#byKey.delete(lease.lockKey);
     if (this.#byKey?.size === 0) this.#byKey = undefined;
@@ -66,7 +60,7 @@ export class HeldLeases implements LeaseContext {
   keep(lease: HeldLease): void {
     if (this.#kept.has(lease)) return;
     this.#kept.add(lease);
-    this.core.system.refs?.unref();
+    this.context.system.refs?.unref();
   }
 
   /** True while a lease is held, or a release is in flight. */
@@ -81,6 +75,9 @@ export class HeldLeases implements LeaseContext {
 
   /** This locker's lease on the key, if it has one. */
   localLease(lockKey: string): LocalLease | undefined {
+    const enclosing = this.context.hooks?.enclosingLease(lockKey);
+    if (enclosing !== undefined) return enclosing;
+
     if (this.renewer.leases.size > MAX_SEARCHED)
       this.#byKey ??= new Map([...this.renewer.leases].map((each) => [each.lockKey, each]));
     const lease =
@@ -101,23 +98,23 @@ export class HeldLeases implements LeaseContext {
    * Turns a won attempt into a lease. Throws `CLOSED` if the locker began to close in the same tick as the
    * win.
    */
-  hold(acquired: Acquired, options: ResolvedAcquire): HeldLease {
-    const { core } = this;
+  startLease(acquired: Acquired, options: ResolvedAcquire): HeldLease {
+    const { context } = this;
     const { grant } = acquired;
-    if (core.drain.closingFor(options).interrupted()) {
-      void releaseLock(core, grant.lock, RELEASE_WITHIN_MS);
+    if (context.drain.closingFor(options).interrupted()) {
+      void releaseLock(context, grant.lock, RELEASE_WITHIN_MS);
       throw new ClosedError();
     }
 
-    const lease = new HeldLease(acquired, this, options);
+    const lease = new HeldLease(context, acquired, options);
     // The holder may be waiting for nothing but the lease's signal, as a leader does.
-    core.system.refs?.ref();
+    context.system.refs?.ref();
     this.#quiet++;
     this.#byKey?.set(lease.lockKey, lease);
 
     // Any of these steps may warn, and a listener may then close the locker.
     lease.startRenewal(options.keepAlive ? grant.ttlMs : 0);
-    this.#onLease();
+    context.hooks?.onLease();
     // The stamp may have been seen since the attempt was won.
     this.#revokeOnRivalStamp();
 
@@ -125,7 +122,7 @@ export class HeldLeases implements LeaseContext {
   }
 
   #revokeOnRivalStamp(): void {
-    const { rivalStamp } = this.core.servers;
+    const { rivalStamp } = this.context.servers;
     if (rivalStamp === undefined) return;
 
     const outage = `${rivalStamp.backend} now refuses this client, as after a change of servers, and may have granted the lock to another (${rivalStamp.detail})`;
@@ -135,7 +132,7 @@ export class HeldLeases implements LeaseContext {
   /** Reports a call's leases as acquired. Until then they are quiet: they have no events, logs or metrics. */
   announce(leases: readonly HeldLease[], options: ResolvedAcquire, waitedMs: number): void {
     const warns = CALL_KINDS[options.callKind].heldBy !== "library";
-    const warnings = warns ? new HoldWarnings(this.core.reporter, options) : undefined;
+    const warnings = warns ? new LeaseWarnings(this.context.reporter, options) : undefined;
     if (options.mayBeForgotten) this.#forgotten.watch();
     for (const lease of leases) {
       lease.reporter.warnWith(warnings);

@@ -20,7 +20,7 @@ import { ReturnedWork } from "./returned-work.js";
 /** A lease on one key or on several. */
 export type CallbackLease = Pick<
   HeldLease,
-  "core" | "remainingMs" | "abortOnLoss" | "assertHeld" | "releaseInBatch" | "keepPastClose"
+  "context" | "remainingMs" | "abortOnLoss" | "assertHeld" | "releaseInBatch" | "keepPastClose"
 >;
 
 export interface ScopeOptions {
@@ -58,15 +58,15 @@ export class CallbackScope<Held extends CallbackLease> {
    * that exceeds the timeout has failed even if it then returns, because it may have stopped halfway.
    */
   async run<T>(callback: (lease: Held) => T | Promise<T>): Promise<T> {
-    const { core } = this.#lease;
+    const { context } = this.#lease;
     const { around } = this.#options;
     const cancelTimeout = this.#startTimeout();
-    const stopListening = core.closing.listen(() => this.#onClosing());
+    const stopListening = context.closing.listen(() => this.#onClosing());
     const work = (): Promise<T> => this.callUnderLock(callback);
 
     let result: T;
     try {
-      result = await core.drain.runCallback(around === undefined ? work : () => around(work));
+      result = await context.drain.runCallback(around === undefined ? work : () => around(work));
     } catch (error) {
       this.#onFailure();
       const reported = this.#errorToReport(error);
@@ -161,7 +161,7 @@ export class CallbackScope<Held extends CallbackLease> {
     const { key, timeoutMs } = this.#options;
     if (timeoutMs === undefined) return undefined;
 
-    const { system, reporter } = this.#lease.core;
+    const { system, reporter } = this.#lease.context;
     const timers = fakeableTimersOf(system);
     const timer = timers.startTimer("watch", timeoutMs, () => {
       const what = `timed out after ${formatMs(timeoutMs)}`;

@@ -1,0 +1,51 @@
+/**
+ * Fails the start of a process whose list or settings differ from those that the servers store.
+ *
+ * Suppose a release changes `maxValidityMs`. If its processes started normally, a rolling update would go on
+ * to stop all the old ones. From then on no lock would be granted.
+ */
+import { DeploymentMismatchError } from "../errors/errors.js";
+import type { ResolvedOptions } from "../options/locker.js";
+import type { System } from "../protocol/time.js";
+import { LockerContext } from "../locker/context.js";
+import type { Endpoint } from "../locker/endpoint/endpoint.js";
+import { orTimeout } from "../locker/time/interruption.js";
+import { peekAt } from "../locker/query/query.js";
+
+/** How long servers that don't respond may delay a start. They never fail it. */
+const MAX_START_DELAY_MS = 4_000;
+
+/**
+ * Asks the servers for their stamps, and changes nothing on them. Rejects with `DEPLOYMENT_MISMATCH`.
+ *
+ * It has a context of its own, which reports nothing. A locker reports each fault only once, and the
+ * application can't have added its listeners yet.
+ */
+export async function rejectOtherSettings(resolved: ResolvedOptions, system: System): Promise<void> {
+  const context = new LockerContext({ ...resolved, logger: undefined }, { system });
+  try {
+    await orTimeout(system, MAX_START_DELAY_MS, peekUntilQuorum(context));
+    const problem = context.servers.problem();
+    if (problem instanceof DeploymentMismatchError) throw problem;
+  } finally {
+    context.closing.interrupt();
+    // Closing waits for requests in flight, and a server that hangs must not delay the start any further.
+    for (const endpoint of context.endpoints) void endpoint.close();
+  }
+}
+
+/** Resolves when a quorum has our stamp, when any server has another, or when all have replied or failed. */
+function peekUntilQuorum(context: LockerContext): Promise<unknown> {
+  return new Promise((resolve) => {
+    let accepted = 0;
+    const peek = async (endpoint: Endpoint): Promise<void> => {
+      endpoint.connect();
+      await endpoint.pendingDial()?.ended;
+      const answer = await peekAt(context, endpoint);
+      if (answer.kind === "reply" && answer.reply.kind !== "blank") accepted++;
+      if (accepted >= context.quorum || context.servers.seesOtherStamp) resolve(undefined);
+    };
+    // A peek rejects only once the context is closed.
+    void Promise.allSettled(context.endpoints.map(peek)).then(resolve);
+  });
+}
