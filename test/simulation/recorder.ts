@@ -180,7 +180,7 @@ export function createRecorder(kernel: Kernel): Recorder {
       );
       if (entry === undefined) return undefined;
       entry.lease = lease;
-      entry.record.ends.push({ setAtMs: entry.record.wonAtMs, validUntil: lease.validUntil });
+      entry.record.ends.push({ setAtMs: entry.record.wonAtMs, validUntil: lease.life.validUntil });
       return entry.record;
     },
 
@@ -196,7 +196,7 @@ export function createRecorder(kernel: Kernel): Recorder {
         record.probe(process.disturbedUntilMs()) < before;
       record.ends.push({
         setAtMs: atMs,
-        validUntil: lease.validUntil,
+        validUntil: lease.life.validUntil,
         sentAtMs: extending.get(owner)?.atMs,
         behindOldEnd,
       });

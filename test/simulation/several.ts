@@ -3,6 +3,7 @@
  */
 import { QuorumLockError, type Locker, type MultiLease } from "../../src/index.js";
 import type { HeldLease } from "../../src/core/locker/lease/held-lease.js";
+import { leasesBehind } from "../../src/core/locker/lease/lease-view.js";
 import type { Surroundings } from "./client.js";
 import type { CallRecord, LeaseRecord } from "./history.js";
 import type { Dice } from "./kernel.js";
@@ -20,9 +21,6 @@ const TIMERS = 0.3;
 /** The fraction of calls without `withLock`, and the fraction of those that don't wait. */
 const PLAIN = 0.3;
 const TRIES = 0.3;
-
-/** Locks of the simulation are of the library's own kind. */
-type SimLease = MultiLease & { readonly leases: readonly HeldLease[] };
 
 interface Place {
   readonly process: SimProcess;
@@ -113,7 +111,7 @@ export function createSeveralWorker(surroundings: Surroundings, place: Place): (
     };
     try {
       await locker().withLock(keys, { ...options, reentrant }, (lease) =>
-        work((lease as SimLease).leases, outer, reentrant),
+        work(leasesBehind(lease), outer, reentrant),
       );
     } catch (error) {
       refused(keys, error);
@@ -135,7 +133,7 @@ export function createSeveralWorker(surroundings: Surroundings, place: Place): (
       refused(keys, error);
       return;
     }
-    await work((lease as SimLease).leases, undefined, false);
+    await work(leasesBehind(lease), undefined, false);
     await lease.release();
   }
 

@@ -56,7 +56,7 @@ export const CORE: readonly { readonly files: Files; readonly duty: string }[] =
   {
     files: {
       "core/locker/lease":
-        "drain held-leases held-lease lease-with lease-errors renewer run-under callback-scope returned-work",
+        "drain held-leases lease-life held-lease lease-view lease-errors renewal renewer run-under callback-scope returned-work",
     },
     duty: "Never revive a lease, abort its signal in time, and release it only after the callback has returned.",
   },
@@ -115,7 +115,7 @@ export const FEATURES: readonly { readonly name: string; readonly files: Files; 
       "core/recipes": "*",
       "core/protocol": "min-hold job-state",
       "core/locker/wait": "local-queue wait",
-      "core/locker/lease": "detached-lock several-keys",
+      "core/locker/lease": "detached-lock long-ttl several-keys",
       "core/runtime": "async-context",
     },
     duty: "Build them from exclusive locks, and share a lease only where the kind allows that.",

@@ -1,6 +1,6 @@
 /** OpenTelemetry spans: one for each acquire, and one for the lifetime of each lease. */
 import type { Attributes, Span, SpanStatusCode, Tracer } from "@opentelemetry/api";
-import type { Lease } from "../../core/locker/lease.js";
+import type { ObservedLease } from "../../core/locker/report/events.js";
 import type { Locker } from "../../core/api/locker.js";
 import { observeLocker, type LockObserver } from "../../core/locker/report/events.js";
 import { failureOf } from "./groups.js";
@@ -14,7 +14,7 @@ const ORDINARY: ReadonlySet<string> = new Set(["LOCK_HELD", "ABORTED"]);
 
 /** Traces locks under the caller's active span. Returns a function that stops tracing. */
 export function traceWith(tracer: Tracer, lockers: readonly Locker[]): () => void {
-  const holds = new Map<Lease, Span>();
+  const holds = new Map<ObservedLease, Span>();
 
   function acquireSpan(waitedMs: number, attributes: Attributes): Span {
     return tracer.startSpan("dlock.acquire", { startTime: Date.now() - waitedMs, attributes });
@@ -45,7 +45,7 @@ export function traceWith(tracer: Tracer, lockers: readonly Locker[]): () => voi
   };
 }
 
-function attributesOf({ key, token }: Lease): Attributes {
+function attributesOf({ key, token }: ObservedLease): Attributes {
   return { [KEY]: key, [TOKEN]: String(token) };
 }
 

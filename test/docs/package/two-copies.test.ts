@@ -6,8 +6,11 @@
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import * as memoryAdapter from "../../../src/backends/memory.js";
+import { partsOf } from "../../../src/core/runtime/lease-parts.js";
 import * as guard from "../../../src/guard/http.js";
+import { endOf, leadershipOf } from "../../../src/guard/lease.js";
 import * as ours from "../../../src/index.js";
+import { loseLease } from "../../../src/testing/index.js";
 
 const other = <Module>(path: string): Promise<Module> =>
   import(new URL(`../../../dist/${path}`, import.meta.url).href) as Promise<Module>;
@@ -128,3 +131,28 @@ test("one copy knows that the callback of another has thrown after a loss", asyn
   });
   await expect(outcome).rejects.toSatisfy(ours.isLockLost);
 });
+
+test.for(["index.js", "lib/commonjs/index.js"])(
+  "the guards and loseLease reach a leader's lease from dist/%s",
+  async (entry) => {
+    const { createLocker } = await other<typeof ours>(entry);
+    const backend = await other<typeof memoryAdapter>(entry.replace("index", "backends/memory"));
+    await using locker = createLocker({ backends: [backend.memory()] });
+    const rejections: unknown[] = [];
+    locker.on("writeRejected", ({ key }) => rejections.push(key));
+    locker.on("warning", () => undefined);
+
+    const stop = new AbortController();
+    const seen: unknown[] = [];
+    await locker.runAsLeader("k", { signal: stop.signal }, async (lease) => {
+      seen.push(leadershipOf(lease)?.signal === lease.signal);
+      for (const { reporter } of partsOf(lease) ?? [])
+        reporter.onWriteRejected({ key: "k", code: "STALE_TOKEN" } as never);
+      await loseLease(lease);
+      seen.push(lease.remainingMs, endOf(lease)?.cause);
+      stop.abort();
+    });
+    expect(seen).toMatchObject([true, 0, { code: "LEASE_LOST", reason: "revoked" }]);
+    expect(rejections).toEqual(["k"]);
+  },
+);

@@ -6,7 +6,7 @@
  * other branch has to stop before the second call starts, although the lease goes on.
  */
 import { currentContext } from "../../runtime/async-context.js";
-import { reportsCompletedWork, TimeoutError, type LeaseLostError } from "../../errors/errors.js";
+import { reportsCompletedWork, TimeoutError, LeaseLostError } from "../../errors/errors.js";
 import type { ReturnedCallback } from "../../errors/messages.js";
 import { formatKey, formatMs } from "../../errors/format.js";
 import { markAsThrownAfterLoss } from "../../errors/lock-lost.js";
@@ -14,14 +14,16 @@ import { fakeableTimersOf } from "../time/system.js";
 import { createCallbackController } from "../time/interruption.js";
 import type { HeldLease } from "./held-lease.js";
 import { lossOf } from "./lease-errors.js";
-import { leaseWith } from "./lease-with.js";
 import { ReturnedWork } from "./returned-work.js";
 
 /** A lease on one key or on several. */
 export type CallbackLease = Pick<
   HeldLease,
-  "context" | "remainingMs" | "abortOnLoss" | "assertHeld" | "releaseInBatch" | "keepPastClose"
+  "context" | "leases" | "remainingMs" | "abortOnLoss" | "assertHeld" | "release"
 >;
+
+/** It makes the application's view of the lease, with the scope's signal, and calls the application. */
+export type ScopedCallback<T> = (scope: CallbackScope) => T | Promise<T>;
 
 export interface ScopeOptions {
   /** The lock's name in errors and warnings. */
@@ -31,10 +33,10 @@ export interface ScopeOptions {
   readonly around?: (<T>(work: () => Promise<T>) => Promise<T>) | undefined;
 }
 
-export class CallbackScope<Held extends CallbackLease> {
+export class CallbackScope {
   /** True if the callback, or the work that it returned, failed before its signal had aborted. */
   hasFailedUnasked = false;
-  readonly #lease: Held;
+  readonly #lease: CallbackLease;
   readonly #options: ScopeOptions;
   readonly #asyncContext = currentContext();
   /**
@@ -48,7 +50,7 @@ export class CallbackScope<Held extends CallbackLease> {
   #timeout: TimeoutError | undefined;
   #hasSettled = false;
 
-  constructor(lease: Held, options: ScopeOptions) {
+  constructor(lease: CallbackLease, options: ScopeOptions) {
     this.#lease = lease;
     this.#options = options;
   }
@@ -57,7 +59,7 @@ export class CallbackScope<Held extends CallbackLease> {
    * Calls `callback`, and settles only after the callback and the promises in its result have. A callback
    * that exceeds the timeout has failed even if it then returns, because it may have stopped halfway.
    */
-  async run<T>(callback: (lease: Held) => T | Promise<T>): Promise<T> {
+  async run<T>(callback: ScopedCallback<T>): Promise<T> {
     const { context } = this.#lease;
     const { around } = this.#options;
     const cancelTimeout = this.#startTimeout();
@@ -84,8 +86,8 @@ export class CallbackScope<Held extends CallbackLease> {
   }
 
   /** Only for `run`. It isn't private, because {@link isInsideCallback} looks for its name. */
-  async callUnderLock<T>(callback: (lease: Held) => T | Promise<T>): Promise<T> {
-    const result = await callback(withSignalOf(this, this.#lease));
+  async callUnderLock<T>(callback: ScopedCallback<T>): Promise<T> {
+    const result = await callback(this);
     const work = ReturnedWork.in(result);
     if (work !== undefined) await work.finish(this.#options.key, () => this.#onFailure());
     return result;
@@ -116,8 +118,12 @@ export class CallbackScope<Held extends CallbackLease> {
    * to expire, another host would start beside a callback that takes longer than its TTL to stop.
    */
   #onClosing(): void {
-    this.#closedError = this.#lease.keepPastClose();
-    if (this.#closedError !== undefined) this.abort(this.#closedError);
+    const { context, leases } = this.#lease;
+    const held = leases.filter(({ remainingMs }) => remainingMs > 0);
+    if (held[0] === undefined) return;
+    for (const lease of held) context.heldLeases.keep(lease);
+    this.#closedError = new LeaseLostError(held[0], "closed");
+    this.abort(this.#closedError);
   }
 
   /**
@@ -185,13 +191,5 @@ export function isInsideCallback(): boolean {
   Error.stackTraceLimit = Infinity;
   const { stack } = new Error();
   Error.stackTraceLimit = stackTraceLimit;
-  return String(stack).includes("callUnderLock" satisfies keyof CallbackScope<CallbackLease>);
-}
-
-/** The lease as a callback sees it. */
-function withSignalOf<Held extends CallbackLease>(scope: CallbackScope<Held>, lease: Held): Held {
-  return leaseWith(lease, (name) => {
-    if (name === "signal") return scope.signal;
-    return name === "assertHeld" ? (forMs?: number): void => scope.assertHeld(forMs) : undefined;
-  });
+  return String(stack).includes("callUnderLock" satisfies keyof CallbackScope);
 }

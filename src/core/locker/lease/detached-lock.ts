@@ -20,6 +20,10 @@ import { anyOf, createInterruption, sleep } from "../time/interruption.js";
 import type { ExtensionOutcome } from "../vote/extend.js";
 import { releaseLock } from "../vote/release.js";
 import { ReplicatedLock } from "../vote/replicated-lock.js";
+import type { HeldLease } from "./held-lease.js";
+import { checkExtended, notDetachableError } from "./lease-errors.js";
+import { ttlLeftMs } from "./long-ttl.js";
+import { ttlMsOf } from "./renewal.js";
 
 export interface DetachedLock {
   readonly key: string;
@@ -36,8 +40,28 @@ const PATIENCE_IN_ATTEMPTS = 1.5;
 
 const KNOWN = optionNames<DetachOptions>({ mayEndEarly: true });
 
+/** See `Lease.detach`. */
+export async function detach(lease: HeldLease, options: DetachOptions): Promise<string> {
+  const { context, key } = lease;
+  const { mayEndEarly } = resolveDetach(options);
+  if (lease.renewal.keepsAlive) throw notDetachableError(key);
+  lease.assertHeld();
+
+  const startedAt = context.system.now();
+  const restOfTtl = (now: Instant): number => ttlLeftMs(lease, now);
+  const needsDisks = (): boolean =>
+    !mayEndEarly && ttlMsOf(restOfTtl, context.system.now()) > context.clockBounds.maxValidityMs;
+  if (needsDisks()) checkCanLast(context, key);
+  const outcome = await confirmEverywhere(lease, () => lease.extendOnce(restOfTtl));
+  checkExtended(lease, outcome, startedAt);
+  if (needsDisks()) checkLasts(context, key, outcome, startedAt);
+
+  lease.abandon();
+  return formatDetached(lease.lock);
+}
+
 /** Throws `INVALID_OPTION`. */
-export function resolveDetach(options: DetachOptions): { readonly mayEndEarly: boolean } {
+function resolveDetach(options: DetachOptions): { readonly mayEndEarly: boolean } {
   rejectUnknownOptions(options, KNOWN, "the options of detach");
   const { mayEndEarly = false } = options;
   if (typeof mayEndEarly === "boolean") return { mayEndEarly };
@@ -51,7 +75,7 @@ export function resolveDetach(options: DetachOptions): { readonly mayEndEarly: b
  * Suppose A, B and C keep their locks in memory, and an operator restarts one after the other. A quarantine
  * only outlasts a lease, and no holder is left to restore the lock. So A and B then grant it again.
  */
-export function checkCanLast({ resolved: { backends }, clockBounds }: LockerContext, key: string): void {
+function checkCanLast({ resolved: { backends }, clockBounds }: LockerContext, key: string): void {
   if (isEnough(majority(backends.length), backends, keepsLocks)) return;
 
   const names = backends.filter((each) => !keepsLocks(each)).map(({ name }) => name);
@@ -67,7 +91,7 @@ export function checkCanLast({ resolved: { backends }, clockBounds }: LockerCont
  * Throws `NO_QUORUM` unless such a majority has confirmed the lock. Suppose A and B are durable, but only A
  * and C have answered. Once C has restarted, B and C would grant the key.
  */
-export function checkLasts(
+function checkLasts(
   context: LockerContext,
   key: string,
   outcome: ExtensionOutcome,
@@ -127,7 +151,7 @@ export function parseDetached(text: unknown): DetachedLock {
  * its data, B and C would grant the key again.
  */
 export async function confirmEverywhere(
-  { context, remainingMs }: { readonly context: LockerContext; readonly remainingMs: number },
+  { context, remainingMs }: HeldLease,
   confirm: () => Promise<ExtensionOutcome>,
 ): Promise<ExtensionOutcome> {
   const { system, resolved, closing, clockBounds } = context;

@@ -43,7 +43,7 @@ export class HeldLeases {
   onEnding(lease: HeldLease): void {
     if (!this.#kept.delete(lease)) this.context.system.refs?.unref();
     if (lease.reporter.isQuiet) this.#quiet--;
-    if (this.#byKey?.get(lease.lockKey) === lease) this.#byKey.delete(lease.lockKey);
+    if (this.#byKey?.get(lease.lock.key) === lease) this.#byKey.delete(lease.lock.key);
     if (this.#byKey?.size === 0) this.#byKey = undefined;
     this.#reportIfUnused();
   }
@@ -57,6 +57,7 @@ export class HeldLeases {
     this.#reportIfUnused();
   }
 
+  /** For a callback that is running while its locker closes: the lease goes on until it is released. */
   keep(lease: HeldLease): void {
     if (this.#kept.has(lease)) return;
     this.#kept.add(lease);
@@ -79,10 +80,10 @@ export class HeldLeases {
     if (enclosing !== undefined) return enclosing;
 
     if (this.renewer.leases.size > MAX_SEARCHED)
-      this.#byKey ??= new Map([...this.renewer.leases].map((each) => [each.lockKey, each]));
+      this.#byKey ??= new Map([...this.renewer.leases].map((each) => [each.lock.key, each]));
     const lease =
       this.#byKey === undefined
-        ? [...this.renewer.leases].find((each) => each.lockKey === lockKey)
+        ? [...this.renewer.leases].find((each) => each.lock.key === lockKey)
         : this.#byKey.get(lockKey);
     return lease && { token: lease.token, isOuter: false };
   }
@@ -90,7 +91,7 @@ export class HeldLeases {
   /** Empty if there are too many to list. */
   heldKeys(): ReadonlySet<string> {
     return new Set(
-      this.renewer.leases.size > MAX_SEARCHED ? [] : [...this.renewer.leases].map(({ lockKey }) => lockKey),
+      this.renewer.leases.size > MAX_SEARCHED ? [] : [...this.renewer.leases].map(({ lock }) => lock.key),
     );
   }
 
@@ -110,10 +111,10 @@ export class HeldLeases {
     // The holder may be waiting for nothing but the lease's signal, as a leader does.
     context.system.refs?.ref();
     this.#quiet++;
-    this.#byKey?.set(lease.lockKey, lease);
+    this.#byKey?.set(lease.lock.key, lease);
 
     // Any of these steps may warn, and a listener may then close the locker.
-    lease.startRenewal(options.keepAlive ? grant.ttlMs : 0);
+    lease.renewal.start(options.keepAlive ? grant.ttlMs : 0);
     context.hooks?.onLease();
     // The stamp may have been seen since the attempt was won.
     this.#revokeOnRivalStamp();

@@ -1,19 +1,15 @@
 /** The errors of a lease's methods, and what they say about the cause. */
-import {
-  InvalidOptionError,
-  LeaseLostError,
-  NoQuorumError,
-  type QuorumLockError,
-  type VoteReport,
-} from "../../errors/errors.js";
+import { InvalidOptionError, LeaseLostError, NoQuorumError } from "../../errors/errors.js";
 import { mainCause } from "../../errors/main-cause.js";
 import { formatKey, formatMs } from "../../errors/format.js";
 import { checkTtl } from "../../options/checks.js";
 import { longestExtensionMs } from "../../protocol/owner.js";
+import { elapsedMs, type Instant } from "../../protocol/time.js";
 import { validityMs, type ClockBounds } from "../../protocol/validity.js";
 import type { LockerContext } from "../context.js";
 import type { Lease } from "../lease.js";
 import { availabilityAtFailure, completeVotes } from "../status/availability.js";
+import type { ExtensionOutcome } from "../vote/extend.js";
 
 /** Why a lease has expired, if we can tell. */
 export interface LossCause {
@@ -68,16 +64,25 @@ export function checkExtension(ttlMs: number, owner: string, { maxValidityMs }: 
   throw new InvalidOptionError("extend({ ttlMs })", rule, ttlMs, message);
 }
 
-export function notExtendedError(
-  context: LockerContext,
-  {
+/** Throws `LEASE_LOST` if the lease has ended, and `NO_QUORUM` if too few backends have confirmed. */
+export function checkExtended(
+  lease: Pick<Lease, "key" | "assertHeld"> & { readonly context: LockerContext },
+  { kind, votes }: ExtensionOutcome,
+  startedAt: Instant,
+): void {
+  const { context, key } = lease;
+  lease.assertHeld();
+  if (kind === "extended") return;
+
+  const waitedMs = elapsedMs(startedAt, context.system.now());
+  const data = {
     key,
-    votes,
+    votes: completeVotes(context, votes()),
+    attempts: 1,
     waitedMs,
-  }: { readonly key: string; readonly votes: readonly VoteReport[]; readonly waitedMs: number },
-): QuorumLockError {
-  const data = { key, votes: completeVotes(context, votes), attempts: 1, waitedMs, retryAfterMs: undefined };
-  return context.servers.problem() ?? new NoQuorumError(data);
+    retryAfterMs: undefined,
+  };
+  throw context.servers.problem() ?? new NoQuorumError(data);
 }
 
 export function notDetachableError(key: string): InvalidOptionError {

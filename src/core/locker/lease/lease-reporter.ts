@@ -13,7 +13,7 @@ import type { ResolvedAcquire } from "../../options/calls.js";
 import { elapsedMs, type Instant } from "../../protocol/time.js";
 import { validityMs } from "../../protocol/validity.js";
 import type { LockerContext } from "../context.js";
-import type { Lease, ReleaseOutcome } from "../lease.js";
+import type { ReleaseOutcome } from "../lease.js";
 import { completeVotes } from "../status/availability.js";
 import {
   shownOwner,
@@ -21,16 +21,17 @@ import {
   type LeaseEvent,
   type LockerEventName,
   type LockObserver,
+  type ObservedLease,
   type Reports,
 } from "../report/events.js";
 import type { Acquired } from "../vote/outcome.js";
 import type { LeaseWarnings } from "./lease-warnings.js";
 import type { LossCause } from "./lease-errors.js";
 
-type ReportedLease = Lease & {
+type ReportedLease = ObservedLease & {
   readonly context: LockerContext;
   readonly asyncContext: AsyncContext;
-  readonly validUntil: Instant;
+  readonly life: { readonly validUntil: Instant };
   heldMs(): number;
 };
 
@@ -149,7 +150,7 @@ export class LeaseReporter {
   }
 
   #remainingMs(): number {
-    return elapsedMs(this.#lease.context.system.now(), this.#lease.validUntil);
+    return elapsedMs(this.#lease.context.system.now(), this.#lease.life.validUntil);
   }
 
   #emit<Name extends LockerEventName>(name: Name, event: () => Reports[Name]): void {

@@ -8,10 +8,12 @@ import { createLimiter, type Limiter } from "../../batching/limiter.js";
 import type { Instant, System, Timer } from "../../protocol/time.js";
 
 export interface Watched {
-  readonly dueAt: number;
-  /** Must move `dueAt` past `now`, or remove the lease. */
-  onDue(now: Instant): void;
-  onTick(now: Instant): void;
+  readonly renewal: {
+    readonly dueAt: number;
+    /** Must move `dueAt` past `now`, or remove the lease. */
+    onDue(now: Instant): void;
+    onTick(now: Instant): void;
+  };
 }
 
 const TICK_MS = 250;
@@ -62,9 +64,10 @@ export class Renewer<Lease extends Watched> {
   watch(lease: Lease, now: Instant): void {
     this.leases.add(lease);
     if (this.#tickAt === Infinity) this.#tickAt = now + TICK_MS;
-    if (lease.dueAt < this.#tickAt) this.#soon.add(lease);
+    const { dueAt } = lease.renewal;
+    if (dueAt < this.#tickAt) this.#soon.add(lease);
     else this.#soon.delete(lease);
-    this.#wakeAt(Math.min(lease.dueAt, this.#tickAt), now);
+    this.#wakeAt(Math.min(dueAt, this.#tickAt), now);
   }
 
   remove(lease: Lease): void {
@@ -103,8 +106,9 @@ export class Renewer<Lease extends Watched> {
     // A copy, because `watch` adds to both.
     const due = Array.from(isTick ? this.leases : this.#soon);
     for (const lease of due) {
-      if (lease.dueAt <= dueBy) lease.onDue(dueBy as Instant);
-      else if (isTick) lease.onTick(now);
+      const { renewal } = lease;
+      if (renewal.dueAt <= dueBy) renewal.onDue(dueBy as Instant);
+      else if (isTick) renewal.onTick(now);
       if (this.leases.has(lease)) this.watch(lease, now);
     }
     if (this.leases.size === 0) this.#tickAt = Infinity;

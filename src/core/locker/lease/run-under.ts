@@ -1,6 +1,11 @@
 /** Runs a callback while a lease is held. */
 import { ClosedError, LeaseLostError } from "../../errors/errors.js";
-import { CallbackScope, type CallbackLease, type ScopeOptions } from "./callback-scope.js";
+import {
+  CallbackScope,
+  type CallbackLease,
+  type ScopedCallback,
+  type ScopeOptions,
+} from "./callback-scope.js";
 
 export interface RunUnderOptions extends ScopeOptions {
   /** Gives up a lease that is shared, or that has a minimum hold. Default: releases the lease. */
@@ -12,12 +17,12 @@ export interface RunUnderOptions extends ScopeOptions {
  * has: with its result, with its own error, with `TIMEOUT`, or with `LEASE_LOST` if the lease was lost or its
  * locker was closed in the meantime.
  */
-export async function runUnder<T, Held extends CallbackLease>(
-  lease: Held,
+export async function runUnder<T>(
+  lease: CallbackLease,
   options: RunUnderOptions,
-  callback: (lease: Held) => T | Promise<T>,
+  callback: ScopedCallback<T>,
 ): Promise<T> {
-  const { release = () => lease.releaseInBatch() } = options;
+  const { release = () => lease.release() } = options;
   let hasStarted = false;
   try {
     // An event listener may have stalled the process since the lock was won.

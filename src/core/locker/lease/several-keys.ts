@@ -1,12 +1,9 @@
 /** One lease that stands for the leases on several keys. */
-import { inspect, type InspectOptions } from "node:util";
-import { InvalidOptionError, type LeaseLostError } from "../../errors/errors.js";
-import type { HeldLease } from "./held-lease.js";
-import type { CallbackLease } from "./callback-scope.js";
-import { lossOf } from "./lease-errors.js";
+import type { LockerContext } from "../context.js";
 import type { ExtendOptions, LeaseJson, ReleaseOutcome } from "../lease.js";
 import { createCallbackController } from "../time/interruption.js";
-import { LEASE_PARTS } from "../../runtime/lease-parts.js";
+import type { HeldLease } from "./held-lease.js";
+import { lossOf } from "./lease-errors.js";
 
 /** A combined lease on several keys. It is valid as long as the lease on every key is valid. */
 export interface MultiLease extends AsyncDisposable {
@@ -40,43 +37,24 @@ export interface MultiLease extends AsyncDisposable {
   toJSON(): { readonly leases: readonly LeaseJson[] };
 }
 
-/** A {@link MultiLease} with its parts. @internal */
-export interface JoinedLease extends MultiLease, Omit<CallbackLease, keyof MultiLease> {
+/** The locker's own lease behind a {@link MultiLease}. @internal */
+export class JoinedLease {
   readonly leases: readonly HeldLease[];
-}
-
-/** `core` is needed if there may be no leases. @internal */
-export function joinLeases(
-  leases: readonly HeldLease[],
-  context: HeldLease["context"] = (leases[0] as HeldLease).context,
-): JoinedLease {
-  return new SeveralLeases(context, leases);
-}
-
-class SeveralLeases implements JoinedLease {
-  readonly keys: readonly string[];
-  readonly tokens: ReadonlyMap<string, number>;
-  readonly #leases: readonly HeldLease[];
-  readonly #context: HeldLease["context"];
+  readonly context: LockerContext;
   #signal: AbortSignal | undefined;
 
-  constructor(context: HeldLease["context"], leases: readonly HeldLease[]) {
-    this.#context = context;
-    this.keys = leases.map(({ key }) => key);
-    this.tokens = new Map(leases.map(({ key, token }) => [key, token]));
-    this.#leases = leases;
+  /** `context` is needed if there may be no leases. */
+  constructor(leases: readonly HeldLease[], context: LockerContext = (leases[0] as HeldLease).context) {
+    this.leases = leases;
+    this.context = context;
   }
 
-  get leases(): readonly HeldLease[] {
-    return this.#leases;
+  get keys(): readonly string[] {
+    return this.leases.map(({ key }) => key);
   }
 
-  get [LEASE_PARTS](): readonly HeldLease[] {
-    return this.#leases;
-  }
-
-  get context(): HeldLease["context"] {
-    return this.#context;
+  get tokens(): ReadonlyMap<string, number> {
+    return new Map(this.leases.map(({ key, token }) => [key, token]));
   }
 
   get signal(): AbortSignal {
@@ -93,10 +71,6 @@ class SeveralLeases implements JoinedLease {
     return () => cancels.forEach((cancel) => cancel());
   }
 
-  keepPastClose(): LeaseLostError | undefined {
-    return this.leases.map((lease) => lease.keepPastClose()).find((reason) => reason !== undefined);
-  }
-
   get remainingMs(): number {
     return Math.min(...this.leases.map(({ remainingMs }) => remainingMs));
   }
@@ -108,39 +82,9 @@ class SeveralLeases implements JoinedLease {
     if (loss !== undefined) throw loss;
   }
 
-  async extend(options?: ExtendOptions): Promise<number> {
-    await Promise.all(this.leases.map((lease) => lease.extend(options)));
-    return this.remainingMs;
-  }
-
-  release(): Promise<ReleaseOutcome> {
-    const released = this.releaseInBatch();
-    this.#context.system.eventLoop?.sendNow();
-    return released;
-  }
-
-  async releaseInBatch(): Promise<ReleaseOutcome> {
-    const outcomes = new Set(await Promise.all(this.leases.map((lease) => lease.releaseInBatch())));
+  async release(): Promise<ReleaseOutcome> {
+    const outcomes = new Set(await Promise.all(this.leases.map((lease) => lease.release())));
     if (outcomes.has("unknown")) return "unknown";
     return outcomes.has("not-owner") ? "not-owner" : "released";
-  }
-
-  /** Not part of {@link MultiLease}. It tells callers without a type checker what to do instead. */
-  async detach(): Promise<never> {
-    const message =
-      "only a lease on a single key can be detached; acquire each key separately, with keepAlive: false";
-    throw new InvalidOptionError("key", "a single key for a lease that is detached", this.keys, message);
-  }
-
-  toJSON(): { readonly leases: readonly LeaseJson[] } {
-    return { leases: this.leases.map((lease) => lease.toJSON()) };
-  }
-
-  [inspect.custom](_depth: number, options: InspectOptions): string {
-    return `MultiLease ${inspect(this.toJSON().leases, options)}`;
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.release();
   }
 }

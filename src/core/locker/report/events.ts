@@ -119,14 +119,17 @@ export function observeLocker(locker: object, observer: LockObserver): () => voi
  */
 export interface LockObserver {
   /** A lock was acquired, `waitedMs` after the call. A leader keeps its lock for as long as it runs. */
-  acquired(lease: Lease, waitedMs: number, isLeader: boolean): void;
+  acquired(lease: ObservedLease, waitedMs: number, isLeader: boolean): void;
   /** A call failed `waitedMs` after it began. `error` is what `acquire` rejects with. */
   failed(key: string, error: unknown, waitedMs: number): void;
   /** A lease was released or lost. Called once per lease. */
-  ended(lease: Lease, end: LeaseEnd, heldMs: number): void;
+  ended(lease: ObservedLease, end: LeaseEnd, heldMs: number): void;
   /** A guard has rejected a call under a lease. */
-  rejected?(lease: Lease, code: RejectionCode): void;
+  rejected?(lease: ObservedLease, code: RejectionCode): void;
 }
+
+/** Every call about one lease gets the same object. */
+export type ObservedLease = Pick<Lease, "key" | "token">;
 
 /** How a lease ended: "released", which includes being left to expire, or the reason why it was lost. */
 export type LeaseEnd = Exclude<LeaseJson["state"], "held">;

@@ -15,7 +15,7 @@ import { type LossReason, type VoteReport } from "../../../core/errors/errors.js
 import { explained, mainCause } from "../../../core/errors/main-cause.js";
 import { formatKey, formatList, formatMs } from "../../../core/errors/format.js";
 import type { Locker } from "../../../core/api/locker.js";
-import type { MultiLease } from "../../../core/locker/lease/several-keys.js";
+import type { JoinedLease } from "../../../core/locker/lease/several-keys.js";
 import { endingInstants, type EndingInstants, type EndingTimes } from "./kill-deadlines.js";
 import type { GatedCommand } from "./gate.js";
 import { groupOf, livingGroups, signalAll, signalGroup, terminateAll } from "./process-group.js";
@@ -33,7 +33,7 @@ import type { Watchdog, WatchdogEvents } from "./watchdog.js";
 
 export interface Supervised {
   readonly locker: Locker;
-  readonly lease: MultiLease;
+  readonly lease: JoinedLease;
   readonly command: GatedCommand;
   readonly watchdog: Watchdog;
   readonly times: EndingTimes;
@@ -352,7 +352,7 @@ export function keysText(keys: readonly string[]): string {
 }
 
 /** Reads the clocks before the lease, so that a stall in between makes the deadline early, never late. */
-function validUntil(lease: MultiLease): SharedInstant {
+function validUntil(lease: JoinedLease): SharedInstant {
   const now = instantIn(0);
   return before(now, -lease.remainingMs);
 }

@@ -2,9 +2,9 @@ import { inspect } from "node:util";
 import { describe, expect, test } from "vitest";
 import { noop } from "../../../../../src/backends/noop.js";
 import { createLocker, type Lease, type LeaseLostError, type Locker } from "../../../../../src/index.js";
-import type { HeldLease } from "../../../../../src/core/locker/lease/held-lease.js";
 import { createStage, startedClient, startedStage, type Stage, wipe } from "../stage.js";
 import { tryWithDetails } from "../../../../tools/try-with-details.js";
+import { heldBehind } from "../../../../tools/held-lease.js";
 
 /** When the signal aborted, in true time. Undefined until it does. */
 function abortedAt(stage: Stage, lease: Lease): () => number | undefined {
@@ -218,12 +218,12 @@ describe("a lease", () => {
 
   test("that is abandoned lets its lock expire, even while an extension is in flight", async () => {
     const { stage, locker, links } = await startedStage();
-    const lease = (await stage.wait(locker.acquire("key", { ttlMs: 1_000, keepAlive: false }))) as HeldLease;
+    const lease = await stage.wait(locker.acquire("key", { ttlMs: 1_000, keepAlive: false }));
     const [owner] = await stage.owners("key");
     expect(owner).toBeDefined();
     for (const link of links) link.setDelay({ toMs: [10, 10], backMs: [10, 10] });
     lease.extend().catch(() => undefined);
-    lease.abandon();
+    heldBehind(lease).abandon();
     expect(lease.remainingMs).toBe(0);
     expect(await stage.wait(lease.release())).toBe("not-owner");
     await stage.time.advance(900);
@@ -326,9 +326,9 @@ test.each([
 
 test("a lease that has ended can't be put back into the renewer", async () => {
   const { stage, locker } = await startedStage();
-  const lease = (await stage.wait(locker.acquire("key"))) as HeldLease;
+  const lease = await stage.wait(locker.acquire("key"));
   await stage.wait(lease.release());
-  lease.startRenewal(0);
+  heldBehind(lease).renewal.start(0);
   expect(locker.status().leases).toBe(0);
 });
 

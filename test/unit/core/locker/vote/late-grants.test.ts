@@ -1,9 +1,9 @@
 import { describe, expect, test } from "vitest";
 import { BackendError } from "../../../../../src/core/errors/errors.js";
-import type { HeldLease } from "../../../../../src/core/locker/lease/held-lease.js";
 import type { NetworkDelay } from "../../../../../src/testing/index.js";
 import { createStage, startedClient, startedStage } from "../stage.js";
 import { tryWithDetails } from "../../../../tools/try-with-details.js";
+import { heldBehind } from "../../../../tools/held-lease.js";
 
 const SLOW: NetworkDelay = { toMs: [300, 300], backMs: [5, 5] };
 const QUICK: NetworkDelay = { toMs: [5, 5], backMs: [5, 5] };
@@ -130,7 +130,7 @@ describe("a late grant", () => {
     const { stage, lease } = await slowGrant();
     await stage.wait(lease.extend());
     await stage.time.advance(40);
-    (lease as HeldLease).lose("expired");
+    heldBehind(lease).lose("expired");
     await stage.time.advance(1_000);
     expect(await stage.owners("key")).not.toContain(undefined);
   });
@@ -139,7 +139,7 @@ describe("a late grant", () => {
     const { stage, lease } = await slowGrant();
     await stage.wait(lease.extend());
     await stage.time.advance(40);
-    (lease as HeldLease).abandon();
+    heldBehind(lease).abandon();
     await stage.time.advance(1_000);
     expect(await stage.owners("key")).not.toContain(undefined);
   });
@@ -281,7 +281,7 @@ describe("a late extension", () => {
     const lease = await stage.wait(locker.acquire("key", { ttlMs: 3_600_000, keepAlive: false }));
     links[0]?.setDelay({ toMs: [5, 5], backMs: [150, 150] });
     await stage.wait(lease.extend());
-    (lease as HeldLease).lose("expired");
+    heldBehind(lease).lose("expired");
     await stage.time.advance(160);
     links[0]?.setDelay(QUICK);
     await stage.time.advance(1_000);
