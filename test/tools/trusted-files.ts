@@ -125,7 +125,7 @@ export const FEATURES: readonly { readonly name: string; readonly files: Files; 
     files: {
       "core/admin": "change-servers change-plan long-locks list inspect",
       "core/protocol": "list-change stored-voters key-status",
-      "core/locker/query": "holders read-queue read-keys",
+      "core/locker/query": "holders read-round read-queue read-keys",
       "operator/cli/commands": "change-servers",
       "backends/redis": "snapshot",
     },

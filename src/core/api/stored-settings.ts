@@ -8,9 +8,11 @@ import { DeploymentMismatchError } from "../errors/errors.js";
 import type { ResolvedOptions } from "../options/locker.js";
 import type { System } from "../protocol/time.js";
 import { LockerContext } from "../locker/context.js";
-import type { Endpoint } from "../locker/endpoint/endpoint.js";
+import { DECIDED } from "../locker/endpoint/round.js";
 import { orTimeout } from "../locker/time/interruption.js";
-import { peekAt } from "../locker/query/query.js";
+import { peekAt, type Answer } from "../locker/query/query.js";
+import { readRound } from "../locker/query/read-round.js";
+import type { PeekReply } from "../store/backend.js";
 
 /** How long servers that don't respond may delay a start. They never fail it. */
 const MAX_START_DELAY_MS = 4_000;
@@ -36,16 +38,16 @@ export async function rejectOtherSettings(resolved: ResolvedOptions, system: Sys
 
 /** Resolves when a quorum has our stamp, when any server has another, or when all have replied or failed. */
 function peekUntilQuorum(context: LockerContext): Promise<unknown> {
-  return new Promise((resolve) => {
-    let accepted = 0;
-    const peek = async (endpoint: Endpoint): Promise<void> => {
+  return readRound<Answer<PeekReply>>(context, {
+    async read(endpoint) {
       endpoint.connect();
       await endpoint.pendingDial()?.ended;
-      const answer = await peekAt(context, endpoint);
-      if (answer.kind === "reply" && answer.reply.kind !== "blank") accepted++;
-      if (accepted >= context.quorum || context.servers.seesOtherStamp) resolve(undefined);
-    };
+      return peekAt(context, endpoint);
+    },
+    patienceMs(answers) {
+      const accepted = answers.filter((each) => each?.kind === "reply" && each.reply.kind !== "blank");
+      return accepted.length >= context.quorum || context.servers.seesOtherStamp ? DECIDED : Infinity;
+    },
     // A peek rejects only once the context is closed.
-    void Promise.allSettled(context.endpoints.map(peek)).then(resolve);
-  });
+  }).catch(() => undefined);
 }

@@ -46,8 +46,13 @@ export async function readKeys(
   }
 
   async function readTogether(some: readonly string[]): Promise<readonly Reading[]> {
-    const answer = await query(context, endpoint, (session, requester) =>
-      session.peekAtKeys(some, { ignoresExpiry, ...requester }),
+    const answer = await query(
+      context,
+      endpoint,
+      (session, requester) => session.peekAtKeys(some, requester),
+      {
+        ignoresExpiry,
+      },
     );
     if (answer.kind === "reply") {
       const status = answer.reply;

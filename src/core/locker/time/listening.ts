@@ -1,6 +1,6 @@
 import { MIN_GRACE_MS } from "../../tuning/constants.js";
 
-const TICKS = 10;
+export const TICKS = 10;
 export const TICK_MS: number = MIN_GRACE_MS / TICKS;
 
 /**

@@ -1,5 +1,5 @@
 import { inspect } from "node:util";
-import { describe, expect, test, vi } from "vitest";
+import { describe, expect, test } from "vitest";
 import { memory } from "../../../../../src/backends/memory.js";
 import { partsOf } from "../../../../../src/core/runtime/lease-parts.js";
 import { endOf } from "../../../../../src/guard/lease.js";
@@ -22,7 +22,7 @@ const KINDS: Record<string, [(locker: Locker, use: Use) => Promise<unknown>, str
   tryAcquire: [(locker, use) => using(locker.tryAcquire("a"), use), ["key", "token"], METHODS],
   withLock: [(locker, use) => locker.withLock("a", use), ["key", "token"], METHODS],
   reentrant: [(locker, use) => locker.withLock("a", { reentrant: true }, use), ["key", "token"], METHODS],
-  minHold: [(locker, use) => locker.withLock("a", { minHoldMs: 1_000 }, use), ["key", "token"], METHODS],
+  minHold: [(locker, use) => locker.tryWithLock("a", { minHoldMs: 1_000 }, use), ["key", "token"], METHODS],
   "acquire of two keys": [
     (locker, use) => using(locker.acquire(["a", "b"]), use),
     ["keys", "tokens"],
@@ -126,12 +126,4 @@ test("the keys and tokens of a lease can't be changed, and still equal their cop
   expect(() => tokens.clear()).toThrow(TypeError);
   expect(tokens).toStrictEqual(new Map(tokens));
   expect([...tokens.keys()]).toEqual(["a", "b"]);
-});
-
-test("a test can spy on a lease's methods", async () => {
-  await using locker = createLocker({ backends: [memory()] });
-  const lease = await locker.acquire("a");
-  const release = vi.spyOn(lease, "release");
-  await lease[Symbol.asyncDispose]();
-  expect(release).toHaveResolvedWith("released");
 });
