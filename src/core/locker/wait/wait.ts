@@ -7,7 +7,7 @@
  *    and lasts up to a second while they keep answering. Without it, the turn at a busy key would always go
  *    to a call that has no time left to take it.
  *
- * With the option `retry`, each try has a deadline of its own (`Call.awaitNextTry`).
+ * With the option `retry`, each try has a deadline of its own (`tries.ts`).
  *
  * Rules 2 and 3 can postpone the end, so ask again when a timer fires: pass a function to `within`, or as a
  * `Deadline`'s `overtimeMs`.
