@@ -2,8 +2,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { expect, onTestFinished, test, vi } from "vitest";
-import { Alias } from "yaml";
+import { expect, onTestFinished, test } from "vitest";
 import { readFile } from "../../../src/config/file.js";
 import { LIMITS } from "../../../src/core/options/limits.js";
 import { messageOf, read } from "./sources.js";
@@ -42,17 +41,16 @@ test("a dotted key wins over a merged group, and an alias means the latest ancho
   expect(read({ yaml }).options).toEqual({ retry: { count: 2, delayMs: 1_000 } });
 });
 
-test("a map that merges itself, or is merged in 2^100 ways, is read once", () => {
+test("refuses a map that merges itself, or is merged in 2^100 ways", () => {
   const levels = Array.from({ length: 100 }, (_, i) => `x-${i}: &a${i + 1} { <<: [*a${i}, *a${i}] }`);
-  const yaml = ["x-: &a0 { ttl: 5s, <<: *a0 }", ...levels, "<<: *a100"].join("\n");
-  expect(read({ yaml }).options).toEqual({ ttlMs: 5_000 });
+  for (const yaml of ["x-: &a { <<: *a }", ["x-: &a0 {}", ...levels].join("\n")])
+    expect(messageOf(() => read({ yaml }))).toContain("too many aliases");
 });
 
-test("no alias searches the whole document", () => {
-  const resolve = vi.spyOn(Alias.prototype, "resolve");
-  onTestFinished(() => resolve.mockRestore());
-  expect(read({ yaml: "ttl: &a 5s\nwait: *a" }).options).toEqual({ ttlMs: 5_000, waitMs: 5_000 });
-  expect(resolve).not.toHaveBeenCalled();
+test("the most backends may share a template that has aliases itself", () => {
+  const template = "x-a: &a same\nx-b: &b { user: *a, password: *a, prefix: *a, keyPrefix: *a }";
+  const backends = Array.from({ length: LIMITS.maxBackends }, (_, i) => `  - { <<: *b, url: redis://h${i} }`);
+  expect(fieldsIn([template, "backends:", ...backends].join("\n"))).toHaveLength(LIMITS.maxBackends);
 });
 
 test.for<[string | undefined, number]>([
@@ -68,7 +66,7 @@ test.for([
   ["ttl: ${MY-TTL}", "${NAME} or ${NAME:-default}"],
   ["tll: &a 5s\nwait: *a", 'unknown key "tll"'],
   ["defaults: &a { ttl: 5s }", 'unknown key "defaults"'],
-  ["<<: ttl", "1:5: the file must be a map"],
+  ["ttl: 5s\n<<: wait", "2:1: the file must be valid YAML"],
   [
     "ttl:\u00a05s",
     "1:5: the file must be written with ordinary spaces, except inside quotes; got a no-break",
