@@ -77,11 +77,15 @@ const CARRIERS = [
 /** Properties that may quote the statement or the row, and so reveal a lock's owner id. */
 const STATEMENTS = ["sql", "detail", "where", "internalQuery"] as const;
 
-/** A copy of a client's error without credentials and owner ids, or the error itself if it has none. */
-export function causeWithoutPasswords(cause: unknown): unknown {
+/**
+ * A copy of a client's error without credentials and owner ids, or the error itself if it has none. `outer`
+ * lists the errors that it has caused. A chain of causes that leads back to one of them is cut there.
+ */
+export function causeWithoutPasswords(cause: unknown, outer: readonly Error[] = []): unknown {
   if (!(cause instanceof Error)) return cause;
+  if (outer.includes(cause)) return undefined;
 
-  const inner = causeWithoutPasswords(cause.cause);
+  const inner = causeWithoutPasswords(cause.cause, [...outer, cause]);
   const carried = [
     ...CARRIERS.filter((name) => typeof Reflect.get(cause, name) === "object"),
     ...STATEMENTS.filter((name) => typeof Reflect.get(cause, name) === "string"),
@@ -89,7 +93,7 @@ export function causeWithoutPasswords(cause: unknown): unknown {
   if (carried.length === 0 && inner === cause.cause) return cause;
 
   const fields = Object.getOwnPropertyDescriptors(cause) as PropertyDescriptorMap;
-  for (const name of carried) delete fields[name];
+  for (const name of [...carried, "cause"]) delete fields[name];
   const copy = Object.create(Object.getPrototypeOf(cause) as object, fields) as Error;
   // In newer versions of V8, `stack` is an accessor that only works on the original error.
   Object.defineProperty(copy, "stack", { value: cause.stack, configurable: true, writable: true });

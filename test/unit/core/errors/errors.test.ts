@@ -1,4 +1,5 @@
 /** Error messages say what went wrong and what to do next. */
+import { once } from "node:events";
 import { inspect } from "node:util";
 import { pino } from "pino";
 import { expect, test } from "vitest";
@@ -139,4 +140,44 @@ test("a login that mysql2 refuses without TLS names the URL parameters that allo
       "Retrieving that key over a connection without TLS lets anyone on the network path substitute their own key",
   );
   expect(connectFaultOf("db", refusal).remedy).toMatch(/tls=true.*allowPublicKeyRetrieval=true/);
+});
+
+function circularError(fields: object = {}): Error {
+  const error = Object.assign(new Error("shutting down"), fields);
+  error.cause = new Error("because", { cause: error });
+  return error;
+}
+
+test.each([
+  ["a detail", Object.assign(new Error("cancelled"), { detail: "by the customer", request: {} })],
+  ["a circle of causes", circularError()],
+])("a user's error with %s is the very cause of ABORTED and TIMEOUT", async (_, own) => {
+  const { stage, locker } = await startedStage();
+  const causeOf = (call: Promise<unknown>) => call.catch(({ code, cause }) => [code, cause === own]);
+  const signal = AbortSignal.abort(own);
+  const outcomes = Promise.all([
+    causeOf(locker.acquire("a", { signal })),
+    causeOf(locker.acquire(["b", "c"], { signal })),
+    causeOf(
+      locker.withLock("d", { callbackTimeoutMs: 10 }, async (lease) => {
+        await once(lease.signal, "abort");
+        throw own;
+      }),
+    ),
+  ]);
+  await stage.time.advance(1_000);
+  expect(await outcomes).toEqual([
+    ["ABORTED", true],
+    ["ABORTED", true],
+    ["TIMEOUT", true],
+  ]);
+});
+
+test("a driver's error is still cleaned, even if its causes form a circle", () => {
+  const cause = circularError({ config: { password: "hunter2" } });
+  const printed = inspect(new BackendError("BACKEND_AUTH", { backend: "b", detail: "no" }, cause), {
+    depth: 9,
+  });
+  expect(printed).toContain("shutting down");
+  expect(printed).not.toContain("hunter2");
 });
