@@ -1,14 +1,15 @@
 /** Reads the `QUORUM_LOCK_…` environment variables. */
 import { type Entry, type RawConfig, invalidValue, urlList } from "./entry.js";
-import { OURS } from "./lookalikes.js";
 import {
   FIELD_NAMES,
   isSecret,
   fieldVariableOf,
   VARIABLE_SETTINGS,
   variableOf,
+  VARIABLES,
   type FieldName,
 } from "./schema.js";
+import { OURS } from "./unknown-variables.js";
 import { splitList } from "./url.js";
 
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -53,9 +54,8 @@ function fieldsOf(env: Environment): RawConfig["fields"] {
 }
 
 function unreadIn(env: Environment): readonly string[] {
-  const known = [...VARIABLE_SETTINGS, "backends" as const, "config" as const].map(variableOf);
   return Object.keys(env)
-    .filter((name) => OURS.test(name) && !known.includes(name) && fieldIn(name) === undefined)
+    .filter((name) => OURS.test(name) && !VARIABLES.includes(name) && fieldIn(name) === undefined)
     .filter((name) => entryOf(env, name) !== undefined);
 }
 

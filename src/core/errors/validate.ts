@@ -34,15 +34,24 @@ export function rejectUnknownOptions(options: object, known: ReadonlySet<string>
   }
 }
 
-export function checkInteger(
-  option: OptionName,
-  value: number,
-  range: { readonly min: number; readonly max: number },
-): number {
-  if (!Number.isInteger(value) || value < range.min || value > range.max) {
-    throw new InvalidOptionError(option, `a whole number from ${range.min} to ${range.max}`, value);
-  }
-  return value;
+/** The whole numbers that an option may have. */
+export interface Range {
+  readonly min: number;
+  readonly max: number;
+  /** True if `max` follows from the option `maxValidityMs`. */
+  readonly isBelowMaxValidity?: boolean;
+}
+
+export function checkInteger(option: OptionName, value: number, range: Range): number {
+  if (Number.isInteger(value) && value >= range.min && value <= range.max) return value;
+
+  const why = range.isBelowMaxValidity === true ? " (below maxValidityMs)" : "";
+  const error = new InvalidOptionError(
+    option,
+    `a whole number from ${range.min} to ${range.max}${why}`,
+    value,
+  );
+  throw Object.assign(error, { range });
 }
 
 /**

@@ -1,6 +1,5 @@
 /** The log of `--log-level`: pino's JSON lines, on stderr. */
-import { readValue, type RawConfig } from "../../../config/entry.js";
-import { SETTINGS } from "../../../config/schema.js";
+import { readLogLevel, type RawConfig } from "../../../config/entry.js";
 import { output, writeStderr } from "./terminal.js";
 
 /**
@@ -11,7 +10,7 @@ export async function startLog(sources: readonly RawConfig[]): Promise<void> {
   const entry = sources.map(({ settings }) => settings.get("logLevel")).find(Boolean);
   if (entry === undefined || output.log !== undefined) return;
 
-  const level = String(readValue(entry, SETTINGS.logLevel.type));
+  const level = readLogLevel(entry);
   const { pino } = await import("pino");
   // This destination is synchronous, so the last lines are out before the process exits, and they stay in
   // order with the command's own messages.

@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { openLocker } from "../../../src/config/index.js";
+import { FIELD_NAMES, upper } from "../../../src/config/schema.js";
 import { messageOf, read } from "./sources.js";
 
 test.each([
@@ -7,30 +8,18 @@ test.each([
   ["NAMESPACE", "pass --prefix"],
   ["TLS", "QUORUM_LOCK_BACKEND_1_TLS and"],
   ["SSL", "QUORUM_LOCK_BACKEND_1_TLS and"],
-  ["TLS_CA_FILE", "QUORUM_LOCK_BACKEND_1_TLS_CA and"],
-  ["PASSWORD", "QUORUM_LOCK_BACKEND_1_PASSWORD and"],
-  ["REDIS_PASSWORD", "QUORUM_LOCK_BACKEND_1_PASSWORD and"],
-  ["BACKEND_PASSWORD", "QUORUM_LOCK_BACKEND_1_PASSWORD and"],
-  ["KEY_PREFIX", "QUORUM_LOCK_BACKEND_1_KEY_PREFIX and"],
-  ["TABLE", "QUORUM_LOCK_BACKEND_1_TABLE and"],
-  ["TTL_MS", "did you mean QUORUM_LOCK_TTL?"],
-  ["DEFAULT_TTL", "did you mean QUORUM_LOCK_TTL?"],
-  ["ttl", "did you mean QUORUM_LOCK_TTL?"],
-  ["TLL", "did you mean QUORUM_LOCK_TTL?"],
-  ["WAIT_MS", "did you mean QUORUM_LOCK_WAIT?"],
-  ["MAX_VALIDITY_MS", "did you mean QUORUM_LOCK_MAX_VALIDITY?"],
-  ["MAXVALIDITYMS", "did you mean QUORUM_LOCK_MAX_VALIDITY?"],
+  ["SSLMODE", "QUORUM_LOCK_BACKEND_1_TLS and"],
+  ["prefix ", "pass --prefix"],
+  ["URL", "did you mean QUORUM_LOCK_BACKENDS?"],
+  ["BACKEND", "did you mean QUORUM_LOCK_BACKENDS?"],
   ["CONFIG_FILE", "did you mean QUORUM_LOCK_CONFIG?"],
-  ["MIN_HOLD_MS", "pass --min-hold to quorum-lock run"],
-  ["PERMITS", "pass --permits to quorum-lock run"],
-  ["REDIS_URL", "did you mean QUORUM_LOCK_BACKENDS?"],
-  ["CONNECTION_STRING", "did you mean QUORUM_LOCK_BACKENDS?"],
-  ...["SCHEMA", "CERT", "KEEP_ALIVE", "POOL_SIZE", "RETRIES"].map((words) => [words, "configuration.md"]),
-  ["BACKEND_1", "did you mean QUORUM_LOCK_BACKENDS?"],
+  ["ttl", "did you mean QUORUM_LOCK_TTL?"],
+  ["BACKEND_PASSWORD", "did you mean QUORUM_LOCK_BACKEND_1_PASSWORD?"],
   ["BACKEND_01_PASSWORD", "did you mean QUORUM_LOCK_BACKEND_1_PASSWORD?"],
   ["BACKENDS_2_PREFIX", "did you mean QUORUM_LOCK_BACKEND_2_PREFIX?"],
-  ["BACKEND_1_TTL", "did you mean QUORUM_LOCK_TTL?"],
-  ["BACKEND_1_COLOUR", "use one of a backend's properties: NAME, USER"],
+  ["BACKEND_1", "list the URLs in QUORUM_LOCK_BACKENDS"],
+  ["BACKEND_1_COLOUR", "end in NAME, USER"],
+  ...FIELD_NAMES.map((field) => [upper(field), "is not a setting: unset it"]),
 ])("refuses QUORUM_LOCK_%s with advice, and without showing its value", (words, advice) => {
   const name = `QUORUM_LOCK_${words}`;
   const message = messageOf(() => read({ env: { [name]: "hunter2" }, urls: ["redis://a"] }));
@@ -43,12 +32,22 @@ test.each([
   ["run", "KEY TOKEN TOKENS PERMIT"],
   ["Kubernetes", "SERVICE_HOST SERVICE_PORT SERVICE_PORT_TLS PORT PORT_6379_TCP PORT_6379_TCP_ADDR"],
   ["other Services", "DB_SERVICE_HOST DB_PORT DB_PORT_5432_TCP_PROTO BACKEND_1_SERVICE_HOST"],
-  ["an application", "VERSION ENABLED JOB_NAME"],
-  ["our tests", "ALL_KEYS BUILT DIST GUARD_WRITES KIND MAIN PLANTED RANDOM_SEEDS RESOLVED"],
-  ["our scripts", "SCENARIO SEED SERVER_SOURCES SITE_BUILT SUMMARY"],
 ])("accepts the variables of %s", (_, names) => {
   const env = Object.fromEntries(names.split(" ").map((words) => [`QUORUM_LOCK_${words}`, "1"]));
   expect(read({ env })).toEqual(read({}));
+});
+
+test.each([
+  ...["SPOOL_DIR", "VERSION", "JOB_NAME", "DOCS_URL", "RETRIES"].map((words) => [words, "configuration.md"]),
+  ["TLL", "did you mean QUORUM_LOCK_TTL?"],
+  ["BACKENDSS", "did you mean QUORUM_LOCK_BACKENDS?"],
+])("only warns about QUORUM_LOCK_%s, without showing its value", (words, hint) => {
+  const { warnings } = read({ env: { [`QUORUM_LOCK_${words}`]: "hunter2" }, urls: ["redis://a"] });
+  expect(warnings).toEqual([
+    expect.stringContaining(`QUORUM_LOCK_${words}" is not a setting, and is ignored`),
+  ]);
+  expect(warnings[0]).toContain(hint);
+  expect(warnings[0]).not.toContain("hunter2");
 });
 
 test("takes an empty variable for unset", () => {
