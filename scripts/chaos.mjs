@@ -4,5 +4,5 @@
  */
 import { compile } from "./compile.mjs";
 
-process.env["QUORUM_LOCK_DIST"] = new URL("../dist/", import.meta.url).href;
+process.env["QL_DIST"] = new URL("../dist/", import.meta.url).href;
 await import(new URL("main.js", compile("test/chaos")).href);

@@ -56,7 +56,7 @@ async function checkPackage() {
 /** Resolves to whether the command passed. */
 function run(command) {
   const startedMs = performance.now();
-  const env = { ...process.env, NO_COLOR: "1", QUORUM_LOCK_BUILT: "1" };
+  const env = { ...process.env, NO_COLOR: "1", QL_BUILT: "1" };
   return new Promise((resolve) => {
     const child = spawn(`${command} 2>&1`, {
       cwd: root,

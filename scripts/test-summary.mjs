@@ -7,7 +7,7 @@ import { join } from "node:path";
 /** @returns {string} a scratch folder, which is removed when the process exits */
 export function printSummaryAtExit(print = console.log) {
   const folder = mkdtempSync(join(tmpdir(), "quorum-lock-tests-"));
-  process.env["QUORUM_LOCK_SUMMARY"] = folder;
+  process.env["QL_SUMMARY"] = folder;
   process.once("exit", () => {
     printSummary(folder, print);
     rmSync(folder, { recursive: true });

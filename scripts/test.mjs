@@ -43,7 +43,7 @@ async function runRest() {
 }
 
 async function runNightly() {
-  process.env.QUORUM_LOCK_RANDOM_SEEDS = "1";
+  process.env.QL_RANDOM_SEEDS = "1";
   if (!others.every((part) => NIGHTLY_PARTS.includes(part))) {
     console.log(
       `Passing the arguments to vitest, since they aren't among the parts: ${NIGHTLY_PARTS.join(", ")}`,
@@ -79,7 +79,7 @@ async function runPart(part) {
   const results = [];
   const work = async () => {
     for (const { files, kind } of todo) {
-      const env = kind === undefined ? {} : { QUORUM_LOCK_KIND: kind, VITEST_MAX_WORKERS: "1" };
+      const env = kind === undefined ? {} : { QL_KIND: kind, VITEST_MAX_WORKERS: "1" };
       // Not every shared file has tests for every kind.
       const args = kind === undefined ? files : [...files, "--passWithNoTests"];
       results.push(await vitest([...flags, ...args], { ...where, env: { ...process.env, ...env } }));
@@ -108,8 +108,8 @@ function useCertificatesForNpmOnly() {
 
 /** Builds up front, so that two vitest runs don't build at the same time. */
 async function buildOnce() {
-  if (process.env.QUORUM_LOCK_BUILT === "1") return true;
-  process.env.QUORUM_LOCK_BUILT = "1";
+  if (process.env.QL_BUILT === "1") return true;
+  process.env.QL_BUILT = "1";
   return run(["scripts/build.mjs"]);
 }
 

@@ -50,7 +50,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 20
     env:
-      QUORUM_LOCK_SERVER_SOURCES: docker
+      QL_SERVER_SOURCES: docker
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4

@@ -119,7 +119,7 @@ function commandOf(stage: Stage, n: number, removed: readonly number[]): readonl
 
 /** Rejects when the command fails. One that takes longer than `forMs` is killed. */
 async function run(args: readonly string[], forMs: number): Promise<void> {
-  const program = fileURLToPath(new URL("bin/main.js", process.env["QUORUM_LOCK_DIST"]));
+  const program = fileURLToPath(new URL("bin/main.js", process.env["QL_DIST"]));
   const child = spawn(process.execPath, [program, ...args], { stdio: ["ignore", "pipe", "pipe"] });
   let said = "";
   for (const stream of [child.stdout, child.stderr]) stream.on("data", (bytes) => (said += String(bytes)));

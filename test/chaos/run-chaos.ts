@@ -43,7 +43,7 @@ export function run(
     const child = spawn(process.execPath, args, {
       cwd: ROOT,
       timeout: TIMEOUT_MS - 10_000,
-      env: { ...process.env, QUORUM_LOCK_DIST: pathToFileURL(join(ROOT, "dist/")).href },
+      env: { ...process.env, QL_DIST: pathToFileURL(join(ROOT, "dist/")).href },
     });
     let said = "";
     for (const stream of [child.stdout, child.stderr])

@@ -11,7 +11,7 @@ import { waitUntil } from "../tools/servers/wait-until.js";
 
 /** `dist/bin/main.js`, or another build. */
 export const MAIN =
-  process.env["QUORUM_LOCK_MAIN"] ?? fileURLToPath(new URL("../../dist/bin/main.js", import.meta.url));
+  process.env["QL_MAIN"] ?? fileURLToPath(new URL("../../dist/bin/main.js", import.meta.url));
 const JOB = fileURLToPath(new URL("./job.mjs", import.meta.url));
 
 /** The command that runs `job.mjs`. */

@@ -27,7 +27,7 @@ export async function failuresWith(
   variables: Readonly<Record<string, string>> = {},
 ): Promise<readonly { readonly title: string; readonly message: string }[]> {
   const args = ["node_modules/vitest/vitest.mjs", "run", "--reporter", "json", ...only];
-  const env = { ...process.env, ...variables, QUORUM_LOCK_PLANTED: JSON.stringify(edits) };
+  const env = { ...process.env, ...variables, QL_PLANTED: JSON.stringify(edits) };
   const said = await new Promise<string>((resolve) => {
     execFile(process.execPath, args, { env, maxBuffer: 1e8 }, (_, stdout) => resolve(stdout));
   });

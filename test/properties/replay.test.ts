@@ -1,13 +1,13 @@
-/** Plays the scenario in `QUORUM_LOCK_SCENARIO`, which a failing property prints. */
+/** Plays the scenario in `QL_SCENARIO`, which a failing property prints. */
 import { expect, test } from "vitest";
 import { violationsOf } from "./properties.js";
 import type { Scenario } from "./scenario.js";
 import { play } from "./world/play.js";
 
-const given = process.env["QUORUM_LOCK_SCENARIO"];
+const given = process.env["QL_SCENARIO"];
 
 test("the given scenario", async ({ skip }) => {
-  skip(given === undefined, "QUORUM_LOCK_SCENARIO names no scenario to replay");
+  skip(given === undefined, "QL_SCENARIO names no scenario to replay");
   const history = await play(JSON.parse(given ?? "") as Scenario);
   console.log(history.log.join("\n"));
   expect(violationsOf(history)).toEqual([]);

@@ -9,7 +9,7 @@ export function report({ log, scenario }: History, property: Property, violation
   const lines = left > 0 ? [...log.slice(0, MAX_LINES), `and ${left} more lines`] : log;
   const servers = scenario.servers.map(({ kind }, index) => `b${index + 1} (${kind})`).join(", ");
   // No string in a scenario has a quote or a dollar sign.
-  const replay = `QUORUM_LOCK_SCENARIO='${JSON.stringify(scenario)}' npm test -- test/properties/replay`;
+  const replay = `QL_SCENARIO='${JSON.stringify(scenario)}' npm test -- test/properties/replay`;
   return [
     `Not true: ${property}.`,
     violation,

@@ -4,7 +4,7 @@
  */
 import * as fc from "fast-check";
 
-export const RANDOM_SEEDS = "QUORUM_LOCK_RANDOM_SEEDS";
+export const RANDOM_SEEDS = "QL_RANDOM_SEEDS";
 
 if (process.env[RANDOM_SEEDS] !== "1") fc.configureGlobal({ seed: 1 });
 

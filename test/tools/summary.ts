@@ -6,7 +6,7 @@ export function addToSummary(
   section: "properties" | "repeated" | "skipped" | "missing" | "failed",
   text: string,
 ): void {
-  const folder = process.env["QUORUM_LOCK_SUMMARY"];
+  const folder = process.env["QL_SUMMARY"];
   if (folder === undefined) console.warn(`${section}: ${text}`);
   else appendFileSync(join(folder, section), `${JSON.stringify(text)}\n`);
 }

@@ -11,7 +11,7 @@ import { hasPassed, reportPage, type Report } from "./page.js";
 await describeWithServer("redis-7", "the control", () => {
   test("gives a lock two holders with redlock only", { timeout: TIMEOUT_MS }, async () => {
     execFileSync(process.execPath, ["scripts/extras.mjs", "--bench"], { cwd: ROOT });
-    vi.stubEnv("QUORUM_LOCK_DIST", pathToFileURL(`${ROOT}dist/`).href);
+    vi.stubEnv("QL_DIST", pathToFileURL(`${ROOT}dist/`).href);
     const once = { restarts: 1, porcupine: undefined };
 
     expect(await runControl("redlock", once)).toMatchObject({ grants: 2, violations: [{ checker: "lock" }] });

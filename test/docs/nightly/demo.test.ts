@@ -74,7 +74,7 @@ await describeWithAllServers([...coreServers.keys()], "npm run demo", () => {
   });
 
   test("reports a download, and stops it after Ctrl-C", async () => {
-    const demo = startDemo(await builtClone(), { QUORUM_LOCK_SERVER_SOURCES: "download" });
+    const demo = startDemo(await builtClone(), { QL_SERVER_SOURCES: "download" });
     await expect.poll(demo.output, SOON).toContain("Downloading redis-7");
     signal(-demo.pid, "SIGINT");
     await expect.poll(demo.processes, AT_ONCE).toEqual([]);
@@ -82,7 +82,7 @@ await describeWithAllServers([...coreServers.keys()], "npm run demo", () => {
 });
 
 test("npm run demo says how to install a missing server", async () => {
-  const demo = startDemo(root, { QUORUM_LOCK_SERVER_SOURCES: "installed", PATH: "" });
+  const demo = startDemo(root, { QL_SERVER_SOURCES: "installed", PATH: "" });
   expect(await demo.exited).toBe(1);
   expect(demo.output()).toContain("brew install etcd");
 });

@@ -30,7 +30,7 @@ export function spec(
   words: readonly string[],
   dist = `${ROOT}dist/`,
 ): Promise<{ readonly passed: boolean; readonly said: string }> {
-  const env = { ...process.env, QUORUM_LOCK_DIST: pathToFileURL(dist).href };
+  const env = { ...process.env, QL_DIST: pathToFileURL(dist).href };
   return new Promise((resolve) => {
     execFile(
       process.execPath,

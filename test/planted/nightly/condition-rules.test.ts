@@ -19,6 +19,6 @@ test.concurrent.for(Object.entries(CONDITION_BUGS))(
     const only = [join("test/stores", `${file}.test.ts`), `--testNamePattern=${pattern}`, "--bail=1"];
     const [, kind = ""] = /^src\/(?:backends|guard)\/([\w-]+)/.exec(edit.file) ?? [];
 
-    expect(await failedWith([edit], only, { QUORUM_LOCK_KIND: kind })).not.toEqual([]);
+    expect(await failedWith([edit], only, { QL_KIND: kind })).not.toEqual([]);
   },
 );

@@ -149,9 +149,9 @@ export function allStores(): Promise<readonly StoreOfKind[]> {
   return storesOf(KINDS_WITH_STORES);
 }
 
-/** Only those of QUORUM_LOCK_KIND, if that is set. Loading every driver takes seconds. */
+/** Only those of QL_KIND, if that is set. Loading every driver takes seconds. */
 export function chosenStores(): Promise<readonly StoreOfKind[]> {
-  return storesOf(KINDS_WITH_STORES.filter((kind) => (process.env["QUORUM_LOCK_KIND"] ?? kind) === kind));
+  return storesOf(KINDS_WITH_STORES.filter((kind) => (process.env["QL_KIND"] ?? kind) === kind));
 }
 
 export async function storesOf(kinds: readonly string[]): Promise<readonly StoreOfKind[]> {
@@ -161,10 +161,10 @@ export async function storesOf(kinds: readonly string[]): Promise<readonly Store
   return modules.flatMap(({ stores }, i) => stores.map((store) => ({ ...store, kind: kinds[i] ?? "" })));
 }
 
-/** Registers the tests of a list for a store, unless QUORUM_LOCK_KIND names another kind. */
+/** Registers the tests of a list for a store, unless QL_KIND names another kind. */
 export async function describeStore(store: StoreOfKind, list: List, define: () => void): Promise<void> {
   if (store.lists?.includes(list) === false) return;
-  if ((process.env["QUORUM_LOCK_KIND"] ?? store.kind) !== store.kind) return;
+  if ((process.env["QL_KIND"] ?? store.kind) !== store.kind) return;
   const title = `${store.kind}: ${list}${store.variant === undefined ? "" : `, ${store.variant}`}`;
   const { runs, server } = store;
   const runsInCi = runs === "day" || (runs === "conformance by day" && list === "conformance");

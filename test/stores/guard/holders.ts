@@ -41,10 +41,10 @@ const HOLDERS = 8;
 const MAX_PAUSE_MS = 5;
 const FIRST_TOKEN = 2 ** 53 - 1_000_000;
 
-/** The full run uses QUORUM_LOCK_GUARD_WRITES=10000. */
+/** The full run uses QL_GUARD_WRITES=10000. */
 export function planOf(key: string, writesEach: number): Plan {
-  const full = Number(process.env["QUORUM_LOCK_GUARD_WRITES"] ?? 0);
-  const seed = Number(process.env["QUORUM_LOCK_SEED"] ?? Date.now() % 1_000_000);
+  const full = Number(process.env["QL_GUARD_WRITES"] ?? 0);
+  const seed = Number(process.env["QL_SEED"] ?? Date.now() % 1_000_000);
   return { key, writesEach: full > 0 ? full : writesEach, pausesEach: 50, seed };
 }
 

@@ -10,7 +10,7 @@ import { DEPLOYMENT, eventually, figure, proposal, test, timed } from "../../too
 import { allStores, describeStore, start } from "../every/store.js";
 
 /** Filling every store with the larger number takes ten minutes. */
-const KEYS = process.env["QUORUM_LOCK_ALL_KEYS"] === "1" ? 100_000 : 2_000;
+const KEYS = process.env["QL_ALL_KEYS"] === "1" ? 100_000 : 2_000;
 const WRITERS = 32;
 
 /** Leaves the record of a released lock under each key, with as few requests as the store allows. */

@@ -48,10 +48,8 @@ test("says how to install a missing server, and why each source has failed", () 
   );
 });
 
-test("tries only the sources in QUORUM_LOCK_SERVER_SOURCES", () => {
-  expect(findRedis("7.2.0", { QUORUM_LOCK_SERVER_SOURCES: "docker" }).stdout).toMatch(
-    /is missing.*\n +docker: .*\n$/,
-  );
+test("tries only the sources in QL_SERVER_SOURCES", () => {
+  expect(findRedis("7.2.0", { QL_SERVER_SOURCES: "docker" }).stdout).toMatch(/is missing.*\n +docker: .*\n$/);
 });
 
 test("tries a container first for the core tests, and says why it falls back", () => {

@@ -3,9 +3,9 @@ import { execFileSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
 
 export default function setup(): void {
-  if (process.env["QUORUM_LOCK_BUILT"] === "1") return;
+  if (process.env["QL_BUILT"] === "1") return;
   execFileSync(process.execPath, [fileURLToPath(new URL("../../../scripts/build.mjs", import.meta.url))], {
     stdio: "inherit",
   });
-  process.env["QUORUM_LOCK_BUILT"] = "1";
+  process.env["QL_BUILT"] = "1";
 }

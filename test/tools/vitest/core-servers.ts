@@ -5,11 +5,11 @@ import { coreServers } from "../../../scripts/servers/recipes.mjs";
 
 export default async function setup({ config }: TestProject): Promise<void> {
   // The longer runs have already found all of their servers.
-  if (process.env["QUORUM_LOCK_RESOLVED"] !== undefined) return;
+  if (process.env["QL_RESOLVED"] !== undefined) return;
 
   // Not on stdout, where a reporter may print JSON.
   console.error("Finding the servers that the tests need (downloads stay in .cache/servers):");
   const answers = await findServers([...coreServers.keys()], CONTAINERS_FIRST, console.error);
   // Only for this project, because the tests of others may need more than a container offers.
-  config.env = { ...config.env, QUORUM_LOCK_RESOLVED: JSON.stringify([...answers]) };
+  config.env = { ...config.env, QL_RESOLVED: JSON.stringify([...answers]) };
 }

@@ -3,6 +3,5 @@ import type { TestProject } from "vitest/node";
 import { printSummaryAtExit } from "../../../scripts/test-summary.mjs";
 
 export default function setup({ globalConfig }: TestProject): void {
-  if (!globalConfig.watch && process.env["QUORUM_LOCK_SUMMARY"] === undefined)
-    printSummaryAtExit(console.error);
+  if (!globalConfig.watch && process.env["QL_SUMMARY"] === undefined) printSummaryAtExit(console.error);
 }

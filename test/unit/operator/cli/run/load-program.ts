@@ -27,7 +27,7 @@ const GLOBALS = [
 const PER_PROCESS = /^src\/operator\/cli\/(run\/|commands\/run$|open-locker$)/;
 const ROOT = new URL("../../../../../", import.meta.url);
 /** Vite doesn't load these modules, so it can't plant their bugs. */
-const PLANTED = JSON.parse(process.env["QUORUM_LOCK_PLANTED"] ?? "[]") as readonly Edit[];
+const PLANTED = JSON.parse(process.env["QL_PLANTED"] ?? "[]") as readonly Edit[];
 
 const compiled = new Map<string, Function>();
 const shared = new Map<string, object>();
