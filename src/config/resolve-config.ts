@@ -1,6 +1,6 @@
 /** Lets the core judge the configured values, and restates its errors in the terms of their source. */
-import { InvalidOptionError, type ConfigPlace } from "../core/errors/errors.js";
-import { checkInteger, type Range } from "../core/errors/validate.js";
+import { InvalidOptionError, type ConfigPlace, type Range } from "../core/errors/errors.js";
+import { checkInteger } from "../core/errors/validate.js";
 import { resolveOptions, type ResolvedOptions } from "../core/options/locker.js";
 import type { Backend } from "../core/store/backend.js";
 import { exactMs } from "./duration.js";

@@ -1,7 +1,7 @@
 /**
- * Decides about the environment variables that begin like ours, but set nothing. If QUORUM_LOCK_PREFIX=staging
- * were ignored, staging would take production's locks, and with QUORUM_LOCK_TLS a password would travel in
- * plain text. So such names are refused. Any other name may be the application's own, and only gets a warning.
+ * Handles the environment variables that begin like ours, but set nothing. If QUORUM_LOCK_PREFIX=staging were
+ * ignored, staging would take production's locks, and with QUORUM_LOCK_TLS a password would travel in plain
+ * text. So such names are refused. Any other name may be the application's own, and only gets a warning.
  */
 import { DOCS, InvalidConfigError, formatValue, placeText } from "../core/errors/errors.js";
 import { NOT_SHOWN, type RawConfig } from "./entry.js";
@@ -45,7 +45,7 @@ const PREFIX_ADVICE =
   "pass --prefix, or set prefix in quorum-lock.yaml or in the options of openLocker(). " +
   "A new prefix moves the locks, so stop all clients that use them first";
 
-/** Returns the warnings, or throws an `InvalidConfigError`. Neither shows a value, which may be a password. */
+/** Returns the warnings, or throws an `InvalidConfigError`. Neither shows a value, which may be secret. */
 export function checkUnknownVariables(sources: readonly RawConfig[]): readonly string[] {
   const isExpanded = (name: string): boolean =>
     sources.some(({ expandedVariables }) => expandedVariables?.has(name));

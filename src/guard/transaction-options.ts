@@ -1,6 +1,6 @@
 /** The options of a guarded transaction. */
+import { formatValue, InvalidOptionError } from "../core/errors/errors.js";
 import { optionNames, rejectUnknownOptions } from "../core/errors/validate.js";
-import { oneOf } from "../core/options/checks.js";
 
 /** An isolation level of SQL. PostgreSQL runs "read uncommitted" as "read committed". */
 export type IsolationLevel = "read uncommitted" | "read committed" | "repeatable read" | "serializable";
@@ -26,9 +26,12 @@ const LEVELS: readonly IsolationLevel[] = [
 ];
 const OPTIONS = optionNames<TransactionOptions>({ isolationLevel: true });
 
-/** The result becomes part of a statement, so only the known levels pass. Throws `INVALID_OPTION`. @internal */
+/** The result becomes part of a statement, so only known levels pass. Throws `INVALID_OPTION`. @internal */
 export function isolationLevelIn(options: TransactionOptions, call: string): IsolationLevel | undefined {
   rejectUnknownOptions(options, OPTIONS, `the options of ${call}()`);
   const { isolationLevel } = options;
-  return isolationLevel === undefined ? undefined : oneOf("isolationLevel", isolationLevel, LEVELS);
+  if (isolationLevel === undefined || LEVELS.includes(isolationLevel)) return isolationLevel;
+
+  const rule = `one of ${LEVELS.map(formatValue).join(", ")}`;
+  throw new InvalidOptionError({ call, name: "isolationLevel" }, rule, isolationLevel);
 }

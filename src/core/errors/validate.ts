@@ -1,5 +1,5 @@
 /** Argument checks that the locker, the adapters and the guards share. */
-import { formatValue, InvalidOptionError, type OptionName } from "./errors.js";
+import { formatValue, InvalidOptionError, type OptionName, type Range } from "./errors.js";
 
 /**
  * The names for {@link rejectUnknownOptions}. The compiler rejects a list that lacks one of `Options`, or
@@ -32,14 +32,6 @@ export function rejectUnknownOptions(options: object, known: ReadonlySet<string>
       );
     }
   }
-}
-
-/** The whole numbers that an option may have. */
-export interface Range {
-  readonly min: number;
-  readonly max: number;
-  /** True if `max` follows from the option `maxValidityMs`. */
-  readonly isBelowMaxValidity?: boolean;
 }
 
 export function checkInteger(option: OptionName, value: number, range: Range): number {

@@ -32,7 +32,7 @@ export function testIsolationLevels(driver: Driver, urlOf: () => string): void {
     return Reflect.get(result as object, isMysql ? 0 : "rows") as Record<string, unknown>[];
   }
 
-  /** MySQL's variable only shows the session's level, and it refreshes this table after 100 ms without a read. */
+  /** MySQL's variable only shows the session's level. Its table is refreshed after 100 ms without a read. */
   async function levelOf(tx: Tx): Promise<string> {
     if (isMysql) await tx.query("DO SLEEP(0.15)");
     const [row] = await rowsOf(
