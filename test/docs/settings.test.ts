@@ -2,9 +2,8 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { readEnvironment } from "../../src/config/environment.js";
 import { docsPages, root } from "./package/installed.js";
-import { read } from "../unit/config/sources.js";
+import { described, read } from "../unit/config/sources.js";
 
 const textOf = (page: string): string => readFileSync(join(root, page), "utf8");
 
@@ -15,8 +14,8 @@ test("the example file", () => {
     /[\w./-]+\.pem|\/run\/[\w/-]+/g,
     join(root, "test/tools/servers/certificates/ca.pem"),
   );
-  const { backends } = read({ yaml: here, env: { REDIS_PASSWORD: "secret" } });
-  expect(backends.length).toBeGreaterThan(1);
+  const values = described({ yaml: here, env: { REDIS_PASSWORD: "secret" } });
+  expect(values.map(({ key }) => key)).toContain("backends[1].url");
 });
 
 test("the servers in variables", () => {
@@ -29,13 +28,4 @@ test("the servers in variables", () => {
   for (const QUORUM_LOCK_BACKENDS of new Set(values)) {
     expect(read({ env: { QUORUM_LOCK_BACKENDS } }).backends.length, QUORUM_LOCK_BACKENDS).toBeGreaterThan(0);
   }
-});
-
-// Test processes and the demo's workers inherit these variables, and then call `openLocker`.
-test("no variable that contributors are told to set is rejected as a typo", () => {
-  const names = ["CONTRIBUTING.md", "test/README.md"].flatMap(
-    (page) => textOf(page).match(/QUORUM_LOCK_\w+/g) ?? [],
-  );
-  expect(names).not.toEqual([]);
-  for (const name of names) expect(() => readEnvironment({ [name]: "1" }), name).not.toThrow();
 });

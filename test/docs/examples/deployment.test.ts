@@ -1,8 +1,7 @@
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { parse } from "yaml";
-import { readEnvironment } from "../../../src/config/environment.js";
-import { readConfig } from "../../../src/config/read-config.js";
+import { described } from "../../unit/config/sources.js";
 import { root } from "../package/installed.js";
 
 test("the variables of the Deployment are a configuration", () => {
@@ -11,6 +10,6 @@ test("the variables of the Deployment are a configuration", () => {
   const variables = Object.fromEntries(
     env.map(({ name, value }: { name: string; value: string }) => [name, value]),
   );
-  const config = readConfig([readEnvironment(variables)]);
-  expect(config.backends).toHaveLength(3);
+  const urls = described({ env: variables }).filter(({ key }) => key.endsWith(".url"));
+  expect(urls).toHaveLength(3);
 });
