@@ -1,5 +1,5 @@
 /** Argument checks that the locker, the adapters and the guards share. */
-import { formatValue, InvalidOptionError, type OptionName } from "./errors.js";
+import { formatValue, InvalidOptionError, type OptionName, type Range } from "./errors.js";
 
 /**
  * The names for {@link rejectUnknownOptions}. The compiler rejects a list that lacks one of `Options`, or
@@ -34,15 +34,16 @@ export function rejectUnknownOptions(options: object, known: ReadonlySet<string>
   }
 }
 
-export function checkInteger(
-  option: OptionName,
-  value: number,
-  range: { readonly min: number; readonly max: number },
-): number {
-  if (!Number.isInteger(value) || value < range.min || value > range.max) {
-    throw new InvalidOptionError(option, `a whole number from ${range.min} to ${range.max}`, value);
-  }
-  return value;
+export function checkInteger(option: OptionName, value: number, range: Range): number {
+  if (Number.isInteger(value) && value >= range.min && value <= range.max) return value;
+
+  const why = range.isBelowMaxValidity === true ? " (below maxValidityMs)" : "";
+  const error = new InvalidOptionError(
+    option,
+    `a whole number from ${range.min} to ${range.max}${why}`,
+    value,
+  );
+  throw Object.assign(error, { range });
 }
 
 /**
