@@ -90,7 +90,7 @@ export const ADAPTERS: Files = { backends: "*" };
 export const GUARDS: Files = {
   guard: "*",
   "core/errors": "validate",
-  "core/runtime": "leadership lease-parts",
+  "core/runtime": "async-dispose leadership lease-parts",
 };
 
 export const FEATURES: readonly { readonly name: string; readonly files: Files; readonly duty: string }[] = [

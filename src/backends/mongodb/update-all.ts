@@ -1,6 +1,7 @@
 /**
  * Several conditional updates as one ordered command, which waits for the journal or the majority only once.
  */
+import { isError } from "../../core/errors/is-error.js";
 import { BackendError, messageOf } from "../../core/errors/errors.js";
 import { fieldOf } from "../shared/field-of.js";
 import { METADATA, type BulkResult, type Collection } from "./client.js";
@@ -77,7 +78,7 @@ export async function updateAll(
 /** `bulkWrite` wraps even a network error, which would then look like a rejection by the server. */
 function unwrapped(error: unknown): unknown {
   const original = fieldOf(error, "errorResponse");
-  return original instanceof Error ? original : error;
+  return isError(original) ? original : error;
 }
 
 /** If nothing matches, the server would have to insert a document with two different ids, and refuses. */

@@ -1,4 +1,5 @@
 /** Helpers for stores that are accessed over HTTP. */
+import { isError } from "../../core/errors/is-error.js";
 import { BackendError } from "../../core/errors/errors.js";
 import type { ClockReading } from "../../core/protocol/time.js";
 import { lostConnectionFault, notConnectedFault } from "../../core/store/backend-errors.js";
@@ -35,7 +36,7 @@ export function unanswered(name: string, error: unknown): BackendError {
 
 /** The message and the codes of a network error's root causes. */
 export function reasonOf(error: unknown): string {
-  const reasons = causesOf(error).map((each) => (each instanceof Error ? each.message : String(each)));
+  const reasons = causesOf(error).map((each) => (isError(each) ? each.message : String(each)));
   const reason = reasons.find((each) => each !== "") ?? "";
   // Don't repeat a code that the message already contains.
   return [reason, ...codesOf(error).filter((code) => !reason.includes(code))].filter(Boolean).join(" ");
@@ -48,6 +49,6 @@ function codesOf(error: unknown): readonly string[] {
 /** The root causes. A host name with several addresses has one for each address. */
 function causesOf(error: unknown): readonly unknown[] {
   if (error instanceof AggregateError && error.errors.length > 0) return error.errors.flatMap(causesOf);
-  if (error instanceof Error && error.cause !== undefined) return causesOf(error.cause);
+  if (isError(error) && error.cause !== undefined) return causesOf(error.cause);
   return [error];
 }

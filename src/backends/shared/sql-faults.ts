@@ -1,4 +1,5 @@
 /** Converts errors of PostgreSQL, MySQL and MariaDB to `BackendError`s. */
+import { isError } from "../../core/errors/is-error.js";
 import { BackendError, messageOf, type BackendErrorCode } from "../../core/errors/errors.js";
 import { CREATE_DATABASE } from "../../core/errors/remedies.js";
 import { lostConnectionFault, notConnectedFault } from "../../core/store/backend-errors.js";
@@ -80,7 +81,7 @@ export const DROPPED_AFTER: ReadonlySet<BackendErrorCode> = new Set([
 /** The code with which the server rejected a statement. Undefined for a connection error. */
 export function serverCodeOf(error: unknown): string | undefined {
   const inner = error instanceof BackendError ? error.cause : error;
-  if (!(inner instanceof Error)) return undefined;
+  if (!isError(inner)) return undefined;
   const { code, errno } = inner as { readonly code?: unknown; readonly errno?: unknown };
   if ("severity" in inner && typeof code === "string" && /^[0-9A-Z]{5}$/.test(code)) return code;
   // Operating system errors, such as ECONNREFUSED, have negative numbers.

@@ -1,5 +1,6 @@
 /** Converts SQLite's errors to `BackendError`s. */
 import { accessSync, constants, existsSync } from "node:fs";
+import { isError } from "../../core/errors/is-error.js";
 import { formatList } from "../../core/errors/format.js";
 import { fieldOf } from "../shared/field-of.js";
 import { BackendError, messageOf, type BackendErrorCode } from "../../core/errors/errors.js";
@@ -23,7 +24,7 @@ const RESULTS: readonly (readonly [result: number, name: string, ...meaning: Mea
 
 /** Undefined if the error has no known result code. */
 function meaningOf(error: unknown): Meaning | undefined {
-  if (!(error instanceof Error)) return undefined;
+  if (!isError(error)) return undefined;
   const { errcode, rawCode, code } = error as { errcode?: number; rawCode?: number; code?: unknown };
   // node:sqlite reports a number, and the other libraries a name such as "SQLITE_BUSY_SNAPSHOT". If libsql
   // can't open the file, the code is only in the message.
@@ -44,7 +45,7 @@ export function isReadOnly(error: unknown): boolean {
 
 /** The table was dropped, or the file was replaced. */
 export function isNoTable(error: unknown): boolean {
-  return error instanceof Error && error.message.includes("no such table");
+  return isError(error) && error.message.includes("no such table");
 }
 
 export function faultOf(

@@ -16,14 +16,15 @@ export const sqliteKind: Kind = {
   port: 0,
   pathIs: "file",
   packages: ["libsql", "better-sqlite3"],
-  async open({ path = "", fields, place, isForCommand }) {
+  async open({ path = "", fields, place, isForCommand, isOnlyDescribed }) {
     const { createSqliteBackend } = await import("../../backends/sqlite/create-backend.js");
     const { openByPath } = await import("../../backends/sqlite/open-by-path.js");
     const driver = await findDriver();
-    const file = openByPath(
-      { path, place, ownDriver: isForCommand === true ? undefined : driver },
-      await databaseClass(driver),
-    );
+    const Database = await databaseClass(driver);
+    const file =
+      isOnlyDescribed === true
+        ? { path, open: () => new Database(path) }
+        : openByPath({ path, place, ownDriver: isForCommand === true ? undefined : driver }, Database);
     const backend = createSqliteBackend(file, given(fields, "name", "table", "synchronous"));
     return { backend, close: async () => undefined };
   },

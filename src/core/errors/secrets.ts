@@ -1,4 +1,5 @@
 /** Redacts credentials from every error of quorum-lock and every line that the CLI prints. */
+import { isError } from "./is-error.js";
 
 /**
  * Matches from the scheme to the last "@", because an unencoded password may itself contain "@". The URL
@@ -82,7 +83,7 @@ const STATEMENTS = ["sql", "detail", "where", "internalQuery"] as const;
  * lists the errors that it has caused. A chain of causes that leads back to one of them is cut there.
  */
 export function causeWithoutPasswords(cause: unknown, outer: readonly Error[] = []): unknown {
-  if (!(cause instanceof Error)) return cause;
+  if (!isError(cause)) return cause;
   if (outer.includes(cause)) return undefined;
 
   const inner = causeWithoutPasswords(cause.cause, [...outer, cause]);

@@ -15,6 +15,6 @@ export function shellWord(text: string): string {
 }
 
 function bytesOf(character: string): string {
-  const bytes = [...new TextEncoder().encode(character)];
+  const bytes = [...Buffer.from(character)];
   return bytes.map((byte) => `\\x${byte.toString(16).padStart(2, "0")}`).join("");
 }

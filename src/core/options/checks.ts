@@ -23,15 +23,13 @@ export function checkTtl(option: string, value: number): number {
   return checkInteger(option, value, { min: LIMITS.minTtlMs, max: LIMITS.maxTtlMs });
 }
 
-const encoder = new TextEncoder();
-
 /** Checks a label, and returns it as the backends store it. Throws `INVALID_OPTION`. */
 export function checkedSuffix(label: string, process: string): string {
   const isLabel =
     typeof label === "string" &&
     label.trim() !== "" &&
     label.length <= MAX_LABEL_BYTES &&
-    encoder.encode(label).length <= MAX_LABEL_BYTES &&
+    Buffer.byteLength(label) <= MAX_LABEL_BYTES &&
     isReadable(label);
   if (isLabel) return ownerSuffix(label, process);
   const rule = `readable text of 1 to ${MAX_LABEL_BYTES} bytes in UTF-8, without line breaks or control characters`;

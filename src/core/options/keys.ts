@@ -7,7 +7,6 @@ export const MAX_KEY_BYTES = 512;
 export const MAX_KEYS = 1_000;
 
 const LONE_SURROGATE = /\p{Surrogate}/u;
-const encoder = new TextEncoder();
 
 /** Returns the key, or throws `INVALID_KEY`. */
 export function checkKey(key: string): string {
@@ -17,7 +16,7 @@ export function checkKey(key: string): string {
   // A UTF-16 code unit takes at most three bytes in UTF-8, so most keys don't have to be encoded to be
   // measured.
   const isShort = key.length * 3 <= MAX_KEY_BYTES;
-  if (!isShort && (key.length > MAX_KEY_BYTES || encoder.encode(key).length > MAX_KEY_BYTES)) {
+  if (!isShort && (key.length > MAX_KEY_BYTES || Buffer.byteLength(key) > MAX_KEY_BYTES)) {
     throw new InvalidKeyError(`at most ${MAX_KEY_BYTES} bytes in UTF-8`, key);
   }
 

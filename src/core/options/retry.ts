@@ -5,11 +5,11 @@ import { checkWait } from "./checks.js";
 import { DEFAULTS, LIMITS } from "./limits.js";
 
 /**
- * A fixed number of attempts at a fixed interval, like redlock's `retryCount` and `retryDelay`. A call tries
+ * A fixed number of tries at a fixed interval, like redlock's `retryCount` and `retryDelay`. A call tries
  * again after `LOCK_HELD`, `NO_QUORUM` or `QUARANTINED`, and reports its last error. It never repeats a
  * callback.
  *
- * Each attempt is like a `tryAcquire`, so it takes up to five seconds while the backends are silent. Unlike
+ * Each try is like a `tryAcquire`, so it takes up to five seconds while the backends are silent. Unlike
  * `waitMs`, retries keep no place in the queue for the lock, and aren't woken by a release.
  *
  * @example
@@ -22,9 +22,9 @@ import { DEFAULTS, LIMITS } from "./limits.js";
  * ```
  */
 export interface RetryOptions {
-  /** How many attempts may follow the first, from 0 to 1,000,000. */
+  /** How many tries may follow the first, from 0 to 1,000,000. */
   readonly count: number;
-  /** The pause between two attempts, in milliseconds. Default 200. */
+  /** The pause between two tries, in milliseconds. Default 200. */
   readonly delayMs?: number | undefined;
 }
 

@@ -14,7 +14,13 @@ export function acquireKeys(
   wait?: Call["wait"],
 ): Promise<readonly HeldLease[]> {
   const call = engine.begin(keys[0] ?? "", options, wait);
+  return engine.run(call, () => takeKeys(call, keys));
+}
+
+/** One try of such a call. */
+export function takeKeys(call: Call, keys: readonly string[]): Promise<readonly HeldLease[]> {
+  const { engine, options } = call;
   const take = async (): Promise<readonly HeldLease[]> =>
     keys.length === 1 ? [engine.startLease(await engine.win(call), options)] : takeAll(call, keys);
-  return engine.run(call, () => withFullTtl(call, take));
+  return withFullTtl(call, take);
 }

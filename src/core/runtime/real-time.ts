@@ -2,14 +2,15 @@
  * The one source of time for lockers, backends and guards. Fake timers in an application's tests don't affect
  * it. If a backend followed them and the locker didn't, a lock would expire under a valid lease.
  */
+import timers from "node:timers";
 
 const realPerformance = unfaked(globalThis, "performance");
 const RealDate = unfaked(globalThis, "Date");
-const startTimeout = unfaked(globalThis, "setTimeout");
-const stopTimeout = unfaked(globalThis, "clearTimeout");
-const startInterval = unfaked(globalThis, "setInterval");
-// Jest's jsdom environment has no `setImmediate`.
-const startImmediate: (run: () => void) => unknown = unfaked(globalThis, "setImmediate") ?? startTimeout;
+// A test runner's DOM replaces the global timers with a browser's, which have no `unref`.
+const startTimeout = unfaked(timers, "setTimeout");
+const stopTimeout = unfaked(timers, "clearTimeout");
+const startInterval = unfaked(timers, "setInterval");
+const startImmediate = unfaked(timers, "setImmediate");
 const startTick = unfaked(process, "nextTick");
 
 export const realTime = {

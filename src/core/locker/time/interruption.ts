@@ -117,7 +117,11 @@ export function createCallbackController(context: AsyncContext = currentContext(
   const controller = new AbortController();
   // A callback passes its signal to everything that it awaits, and Node would warn of a leak at the eleventh
   // listener.
-  setMaxListeners(0, controller.signal);
+  try {
+    setMaxListeners(0, controller.signal);
+  } catch {
+    // A test runner's DOM has signals of its own, which Node doesn't know and doesn't warn about.
+  }
   return {
     signal: controller.signal,
     abort: (reason?: unknown) => context.runInAsyncScope(() => controller.abort(reason)),

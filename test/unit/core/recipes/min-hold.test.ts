@@ -432,3 +432,17 @@ test.each([
   const error = await stage.error(locker.tryWithLock("k", options as never, noWork));
   expect(error).toMatchObject({ code: "INVALID_OPTION", option: "minHoldMs" });
 });
+
+test("a try that waits for the servers counts as one call, with all of its attempts and time", async () => {
+  const { stage, locker, links } = await startedStage(DEFAULTS);
+  const failures: unknown[] = [];
+  locker.on("acquireFailed", (event) => failures.push(event));
+  for (const link of links.slice(1)) link.down();
+
+  const error = await stage.error(locker.tryWithLock("k", { minHoldMs: 20_000 }, noWork));
+  const isAbout = (value: number): unknown =>
+    expect.toSatisfy((seen: number) => Math.abs(seen / value - 1) < 0.2);
+  const whole = { attempts: isAbout(53), waitedMs: isAbout(10_000) };
+  expect(error).toMatchObject({ code: "NO_QUORUM", ...whole });
+  expect(failures).toMatchObject([whole]);
+});
