@@ -6,7 +6,7 @@
  * that has outlived them would get a rival. So it must not run whenever an application starts.
  */
 import { InvalidOptionError, NoQuorumError, type VoteReport } from "../errors/errors.js";
-import type { Explanation } from "../errors/main-cause.js";
+import type { Explanation } from "../errors/explain-outage.js";
 import { START_MISSING } from "../errors/remedies.js";
 import { optionNames, rejectUnknownOptions } from "../errors/validate.js";
 import type { LockerContext } from "../locker/context.js";

@@ -2,7 +2,8 @@
  * What to do about a backend fault. An adapter passes its own advice; this file has the advice that all
  * share.
  */
-import type { BackendErrorCode, BackendFault } from "./details.js";
+import type { BackendErrorCode } from "./details.js";
+import { formatWait } from "./format.js";
 
 /** The guides that come with the package, as seen from the user's project. */
 export const DOCS = "node_modules/quorum-lock/docs";
@@ -13,6 +14,7 @@ export const MAY_STILL_EXECUTE = "(the server may still execute the request)";
 export const UPGRADE_CLIENT = "upgrade this client";
 
 export const UNREACHABLE = "check that the server is running and reachable, and not overloaded";
+export const SEPARATE_SERVERS = "point each backend to a separate server";
 /** Ends with the folder that has a page for each kind of backend. */
 export const GRANT_PERMISSIONS: string = `grant the user the required permissions: ${DOCS}/backends/`;
 
@@ -26,6 +28,11 @@ export const SLOWS_WRITES = "which slows down your application's writes too";
 /** `parameter` is `NAME=VALUE`. */
 export function appendToUrl(parameter: string): string {
   return `append ?${parameter} to its URL (with & instead of ? if the URL already has parameters)`;
+}
+
+/** `longestMs` is what remains of the quarantine that ends last, so that several backends share one remedy. */
+export function waitForQuarantine(longestMs: number): string {
+  return `wait up to ${formatWait(longestMs)}; the quarantine ends automatically`;
 }
 
 /** How long that takes depends on `maxValidityMs`. */
@@ -51,7 +58,7 @@ export const GENERAL_REMEDIES: Readonly<Record<string, string | undefined>> = {
   BACKEND_BUSY: "if it persists, stop whatever is keeping the server busy, or raise its limits",
   BACKEND_OUT_OF_MEMORY: `free memory or disk space on the server; ${LOWER_RETENTION}`,
   BACKEND_WRONG_TYPE: "use a dedicated prefix or table for the locks",
-  BACKEND_SAME_SERVER: "point each backend to a separate server",
+  BACKEND_SAME_SERVER: SEPARATE_SERVERS,
 };
 
 /** Faults that persist until an operator acts. */
@@ -169,30 +176,4 @@ export class AdvisedError extends Error {
 export function remedyForCause(cause: unknown, detail: string): string | undefined {
   if (cause instanceof AdvisedError) return cause.remedy;
   return FOREIGN_MESSAGES.find(([words]) => words.test(detail))?.[1];
-}
-
-/**
- * The remedy that belongs in the fault's own message. Undefined if it only has the general one for its code.
- */
-export function specificRemedy({ code, remedy }: Pick<BackendFault, "code" | "remedy">): string | undefined {
-  return remedy === GENERAL_REMEDIES[code] ? undefined : remedy;
-}
-
-/** The specific advice of `fault`, for another error that quotes its `detail`. */
-export function adviceOf(fault: BackendFault): Pick<BackendFault, "remedy" | "statement"> {
-  return { remedy: specificRemedy(fault), statement: fault.statement };
-}
-
-/** The combined general advice for several faults. Undefined if each of their messages has its own. */
-export function remedyFor(faults: readonly BackendFault[]): string | undefined {
-  const remedies = faults.flatMap((fault) =>
-    specificRemedy(fault) === undefined ? (fault.remedy ?? []) : [],
-  );
-  return remedies.length === 0 ? undefined : [...new Set(remedies)].join("; ");
-}
-
-/** Appends the advice for these faults, unless their messages already contain it. */
-export function withRemedy(text: string, faults: readonly BackendFault[]): string {
-  const remedy = remedyFor(faults);
-  return remedy === undefined ? text : `${text}; ${remedy}`;
 }

@@ -8,13 +8,11 @@ import { isDown, outageOf } from "../diagnosis/outage.js";
 import { CommandLineError, EXIT } from "./exit-codes.js";
 import { explain } from "./explain.js";
 import { printError } from "./output/terminal.js";
-import { voteLines } from "./output/vote-lines.js";
 
 /** For a command that has done its work despite the outage, if there is one. */
 export function warnOfOutage(locker: Locker): void {
   const outage = outageOf(locker);
-  if (outage === undefined) return;
-  for (const line of [...voteLines(outage.votes), outage.text]) printError(line);
+  if (outage !== undefined) printError(outage.text);
 }
 
 /**
@@ -28,7 +26,7 @@ export function explainedByOutage(locker: Locker, error: unknown): unknown {
   if (error instanceof NoQuorumError || error instanceof QuarantinedError) return error;
 
   const isCovered = error instanceof BackendError && isDown(locker, error.backend);
-  const details = [...voteLines(outage.votes), ...(isCovered ? [] : [explain(error).line])];
+  const details = isCovered ? [] : [explain(error).line];
   return new CommandLineError(EXIT.unavailable, outage.text, { cause: error, details });
 }
 

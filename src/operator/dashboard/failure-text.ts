@@ -1,6 +1,5 @@
 import type { Locker } from "../../core/api/locker.js";
 import { BackendError, QuorumLockError } from "../../core/errors/errors.js";
-import { withRemedy } from "../../core/errors/remedies.js";
 import { isDown, outageOf } from "../diagnosis/outage.js";
 
 /** Says why a read has failed. */
@@ -10,8 +9,7 @@ export function failureText(locker: Locker, error: unknown): string {
 
   // Without a quorum, the fault of whichever backend failed first would read like the harmless loss of one
   // server.
-  const text = withRemedy(error.message, [error]);
   const outage = outageOf(locker);
-  if (outage === undefined || outage.hasQuorum) return text;
-  return isDown(locker, error.backend) ? outage.text : `${text}; ${outage.text}`;
+  if (outage === undefined || outage.hasQuorum) return error.message;
+  return isDown(locker, error.backend) ? outage.text : `${error.message}; ${outage.text}`;
 }

@@ -1,15 +1,27 @@
 /** The status and order of backends, for the terminal and the dashboard. */
-import { formatList } from "../../core/errors/format.js";
+import {
+  distinctRemedies,
+  failedWith,
+  REASONS,
+  reasonsText,
+  type Absence,
+} from "../../core/errors/explain-outage.js";
 import { formatMs } from "../../core/errors/format.js";
-import { findingsOf, type BackendReport, type CheckFinding, type CheckReport } from "./diagnose.js";
+import { SEPARATE_SERVERS } from "../../core/errors/remedies.js";
+import {
+  findingsOf,
+  isEvicting,
+  type BackendReport,
+  type CheckFinding,
+  type CheckReport,
+} from "./diagnose.js";
 import type { BackendClass } from "../../core/locker/status/classify.js";
 import { printable } from "./text.js";
 import type { Status } from "./tone.js";
 
-/** The topics of the findings that can keep a backend from voting. */
+/** The topics of the problems that can keep a backend from voting. */
 const VOTING_TOPICS: ReadonlySet<CheckFinding["topic"]> = new Set([
   "connection",
-  "state",
   "role",
   "access",
   "test-lock",
@@ -27,33 +39,33 @@ const STATUSES: Readonly<Record<BackendClass, Status>> = {
 export function outageText(report: CheckReport): string | undefined {
   const { availability } = report;
   if (availability.level !== "problem") return undefined;
-  return printable(`No quorum: ${groupedByText(causesOf(report)).join("; ") || availability.text}`);
+  return printable(`No quorum: ${reasonsText(absencesOf(report)) || availability.text}`);
 }
 
 /** What would end the outage of {@link outageText}. */
 export function outageRemedies(report: CheckReport): readonly string[] {
-  const remedies = [report.availability, ...causesOf(report)].flatMap(({ remedy }) => remedy ?? []);
-  return [...new Set(remedies)].map(printable);
+  return distinctRemedies([report.availability, ...absencesOf(report)]).map(printable);
 }
 
-/** For each backend that can't vote, the finding that says why. */
-function causesOf({ backends }: CheckReport): readonly (CheckFinding & { readonly backend: string })[] {
-  return backends.flatMap(({ backend, state, findings }) => {
-    // A backend that answers may still be unable to grant a lock.
-    const cause = findings.find(
-      ({ level, topic, rejectsWrites }) =>
-        rejectsWrites === true ||
-        (VOTING_TOPICS.has(topic) && (level === "problem" || (topic === "state" && state !== "voting"))),
-    );
-    return cause === undefined ? [] : [{ ...cause, backend }];
-  });
+function absencesOf({ backends }: CheckReport): readonly Absence[] {
+  return backends.flatMap((each) => (each.state === "voting" ? [] : [absenceOf(each)]));
 }
 
-/** Says each text once, as in "a and b: wrong username or password". */
-function groupedByText(causes: readonly { readonly backend: string; readonly text: string }[]): string[] {
-  const backends = new Map<string, readonly string[]>();
-  for (const { backend, text } of causes) backends.set(text, [...(backends.get(text) ?? []), backend]);
-  return [...backends].map(([text, names]) => `${formatList(names)}: ${text}`);
+function absenceOf(report: BackendReport): Absence {
+  const { backend, state, findings } = report;
+  if (state === "duplicate")
+    return { backend, reason: failedWith("the same server as another backend"), remedy: SEPARATE_SERVERS };
+
+  // A backend that answers may still be unable to grant a lock.
+  const cause = findings.find(
+    ({ level, topic, rejectsWrites }) =>
+      rejectsWrites === true || topic === "state" || (level === "problem" && VOTING_TOPICS.has(topic)),
+  );
+  const remedy = cause?.remedy;
+  if (state === "blank") return { backend, reason: REASONS.blank, remedy };
+  if (state === "quarantined")
+    return { backend, reason: isEvicting(report) ? REASONS.evicting : REASONS.quarantined, remedy };
+  return { backend, reason: failedWith(cause?.text ?? STATUSES[state].text), remedy };
 }
 
 /** A stable sort. */

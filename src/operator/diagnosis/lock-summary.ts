@@ -5,9 +5,16 @@
 import type { KeyReport } from "../../core/admin/inspect.js";
 import type { ListCoverage, ListedBackend } from "../../core/admin/list.js";
 import type { Locker } from "../../core/api/locker.js";
-import { messageWithoutBackend } from "../../core/errors/errors.js";
+import {
+  explained,
+  failedWith,
+  REASONS,
+  reasonsText,
+  type Absence,
+} from "../../core/errors/explain-outage.js";
 import type { ListOptions } from "../../core/options/calls.js";
 import type { JobState } from "../../core/protocol/job-state.js";
+import { explainFaults } from "./outage.js";
 import { ageText, holderName, keyText, printable, roughMs } from "./text.js";
 import type { Status, Tone } from "./tone.js";
 
@@ -45,7 +52,7 @@ const JOBS: Readonly<Record<JobState, Status>> = {
 const NONE = "-";
 
 export const NEW =
-  "no lock data: it was never used, or has lost its data (check that your clients use the same address)";
+  "no lock data (never used, or data was lost: check that your clients use the same address)";
 
 export async function findLocks(locker: Locker, options: ListOptions): Promise<FoundLocks> {
   const listing = locker.admin.list(options);
@@ -134,20 +141,27 @@ export function coverageText({
   complete,
   backends,
 }: Pick<ListCoverage, "complete" | "backends">): string | undefined {
-  const missing = backends.filter(({ outcome }) => outcome !== "listed").map(whyNotListed);
+  const missing = backends.flatMap(whyNotListed);
   if (complete && missing.length === 0) return undefined;
   const consequence = complete ? "some backends were skipped" : "held locks may be missing";
-  return missing.length === 0 ? consequence : `${consequence}: ${missing.join("; ")}`;
+  if (missing.length === 0) return consequence;
+
+  const cause = reasonsText(missing);
+  const faults = backends.flatMap((each) => (each.outcome === "fault" ? [each.error] : []));
+  // A store that can't list its keys has no remedy.
+  const advised = faults.filter(({ remedy, statement }) => (remedy ?? statement) !== undefined);
+  if (advised.length === 0) return printable(`${consequence}: ${cause}`);
+  return printable(explained(consequence, { ...explainFaults(advised), cause }));
 }
 
 const OUTCOMES = {
-  quarantined: "it is quarantined, and may have lost locks",
-  blank: NEW,
-  unfinished: "its scan did not finish",
-  listed: "",
+  quarantined: REASONS.quarantined,
+  blank: `reported ${NEW}`,
+  unfinished: "did not finish the scan",
 };
 
-function whyNotListed(listed: ListedBackend): string {
-  const why = listed.outcome === "fault" ? messageWithoutBackend(listed.error) : OUTCOMES[listed.outcome];
-  return printable(`${listed.backend}: ${why}`);
+function whyNotListed(listed: ListedBackend): readonly Absence[] {
+  if (listed.outcome === "listed") return [];
+  const reason = listed.outcome === "fault" ? failedWith(listed.error.detail) : OUTCOMES[listed.outcome];
+  return [{ backend: listed.backend, reason }];
 }

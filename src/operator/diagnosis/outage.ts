@@ -1,7 +1,8 @@
 /** Which backends are down, and whether the others still form a quorum. It sends no requests. */
 import type { Locker } from "../../core/api/locker.js";
 import { internalsOf } from "../../core/locker/internals.js";
-import { explained, mainCause, type Explanation } from "../../core/errors/main-cause.js";
+import type { BackendError } from "../../core/errors/errors.js";
+import { explained, explainOutage, type Explanation } from "../../core/errors/explain-outage.js";
 import {
   availabilityOf,
   expectedVote,
@@ -12,8 +13,6 @@ import {
 interface Outage {
   readonly hasQuorum: boolean;
   readonly text: string;
-  /** The backends that can't vote. */
-  readonly votes: readonly ExpectedVote[];
 }
 
 /** True if the warning names this backend and its fault, so that a command needn't repeat them. */
@@ -31,12 +30,19 @@ export function noQuorumCause(locker: Locker): Explanation {
   return whyNoQuorum(internalsOf(locker).context);
 }
 
+/** For the faults of one request, which needn't show that their backends are down. */
+export function explainFaults(faults: readonly BackendError[]): Explanation {
+  return explainOutage(
+    faults.map((error) => ({ backend: error.backend, vote: "fault", elapsedMs: 0, error })),
+  );
+}
+
 export function outageOf(locker: Locker): Outage | undefined {
   const context = internalsOf(locker).context;
   const { impaired, hasQuorum, counts } = availabilityOf(context);
   // A quarantine ends by itself, so it is only worth a warning while it stops locking.
   if (hasQuorum && impaired.every(({ vote }) => vote !== "fault")) return undefined;
 
-  const text = explained(`${hasQuorum ? "warning" : "no quorum"} (${counts})`, mainCause(impaired));
-  return { hasQuorum, text, votes: impaired };
+  const text = explained(`${hasQuorum ? "warning" : "no quorum"} (${counts})`, explainOutage(impaired));
+  return { hasQuorum, text };
 }

@@ -6,7 +6,6 @@ import { afterEach, expect, vi } from "vitest";
 import { redis } from "../../../src/backends/redis.js";
 import { health, whyUnsupported, type Observed } from "../../../src/backends/redis/health-check.js";
 import { openLocker } from "../../../src/config/index.js";
-import { remedyFor } from "../../../src/core/errors/remedies.js";
 import { faultOf, replyError } from "../../../src/backends/redis/faults.js";
 import { acquire, ALICE, DEPLOYMENT, eventually, expectFault, test } from "../../tools/kit.js";
 import { describeWithServer, describeWithServers } from "../../tools/servers/needs.js";
@@ -84,7 +83,7 @@ await describeWithServers(["redis-6", "redis-7"], "a full server", (name) => {
     );
     const storage = (await session.checkHealth()).findings.find(({ topic }) => topic === "storage");
     expect(storage).toMatchObject({ level: "problem", remedy: expect.stringContaining("tokenRetention") });
-    expect(remedyFor(errors)).toContain("tokenRetention");
+    expect(errors.map(({ remedy }) => remedy).join()).toContain("tokenRetention");
   });
 });
 

@@ -6,7 +6,7 @@ import {
   type QuorumLockError,
   type VoteReport,
 } from "../../errors/errors.js";
-import { mainCause } from "../../errors/main-cause.js";
+import { explainOutage } from "../../errors/explain-outage.js";
 import { formatKey, formatMs } from "../../errors/format.js";
 import { checkTtl } from "../../options/checks.js";
 import { longestExtensionMs } from "../../protocol/owner.js";
@@ -35,7 +35,7 @@ export function causeOfExpiry(
   const { hasQuorum, impaired } = availabilityAtFailure(context);
   return {
     ...(wasBlocked && { blockedMs: Math.floor(blockedMs) }),
-    ...(!hasQuorum && impaired.length > 0 && { outage: mainCause(impaired).cause }),
+    ...(!hasQuorum && impaired.length > 0 && { outage: explainOutage(impaired).cause }),
   };
 }
 

@@ -6,7 +6,7 @@ import type { AsyncContext } from "../../runtime/async-context.js";
 import type { WriteRejection } from "../../errors/details.js";
 import { type LossReason, type VoteReport } from "../../errors/errors.js";
 import { formatKey } from "../../errors/format.js";
-import { explained } from "../../errors/main-cause.js";
+import { explained } from "../../errors/explain-outage.js";
 import { blockedExplanation } from "../../errors/messages.js";
 import { CALL_KINDS } from "../../options/call-kinds.js";
 import type { ResolvedAcquire } from "../../options/calls.js";

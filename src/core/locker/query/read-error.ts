@@ -5,7 +5,7 @@ import {
   type QuorumLockError,
   type VoteReport,
 } from "../../errors/errors.js";
-import type { Explanation } from "../../errors/main-cause.js";
+import type { Explanation } from "../../errors/explain-outage.js";
 import { elapsedMs, type Instant } from "../../protocol/time.js";
 import type { LockerContext } from "../context.js";
 import type { Endpoint } from "../endpoint/endpoint.js";

@@ -3,9 +3,8 @@
  * fails, so nothing else would reveal a failed server.
  */
 import { needsOperator } from "../../errors/errors.js";
-import { explained } from "../../errors/main-cause.js";
+import { explained } from "../../errors/explain-outage.js";
 import { messageWithoutBackend } from "../../errors/messages.js";
-import { withRemedy } from "../../errors/remedies.js";
 import type { LockerContext } from "../context.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
 import { quarantineText } from "../report/event-log.js";
@@ -23,7 +22,7 @@ export function warnOfOutages(context: LockerContext): void {
     if (error.code === "BACKEND_METADATA_MISMATCH") return;
     // A server that is full may then crash, or the other way round, and each needs its own warning.
     const cause = needsOperator(error.code) ? error.code : "";
-    warn(backend, `is not granting locks: ${withRemedy(messageWithoutBackend(error), [error])}`, cause);
+    warn(backend, `is not granting locks: ${messageWithoutBackend(error)}`, cause);
   });
   reporter.on("backendQuarantined", (event) => {
     // Evictions have a warning of their own.

@@ -12,7 +12,7 @@
  * 5. Finished: all processes are gone, or have survived SIGKILL for too long.
  */
 import { type LossReason, type VoteReport } from "../../../core/errors/errors.js";
-import { explained, mainCause } from "../../../core/errors/main-cause.js";
+import { explained, explainOutage } from "../../../core/errors/explain-outage.js";
 import { formatKey, formatList, formatMs } from "../../../core/errors/format.js";
 import type { Locker } from "../../../core/api/locker.js";
 import type { MultiLease } from "../../../core/locker/lease/several-keys.js";
@@ -337,7 +337,7 @@ export class Supervisor implements WatchdogEvents {
     }
     if (this.#failed !== undefined) {
       const { key, votes } = this.#failed;
-      const { cause, nextStep } = mainCause(votes);
+      const { cause, nextStep } = explainOutage(votes);
       return explained(`no quorum to renew lock ${formatKey(key)}`, {
         cause: `${cause}; ${action}`,
         nextStep,

@@ -93,7 +93,7 @@ test("a backend's error has its advice in fields, which survive a change of the 
   });
   expect(new BackendError("BACKEND_AUTH", { backend: "a", detail: "login failed" })).toMatchObject({
     remedy: "check the username and password",
-    message: "backend a: login failed",
+    message: "backend a: login failed (check the username and password)",
   });
 });
 
@@ -111,9 +111,7 @@ test("a message that only resembles our advice is not mistaken for it", () => {
 
 test("a reason with line breaks, as OpenSSL gives it, becomes one line", () => {
   const where = { backend: "a", detail: "SSL alert:\n  certificate required\n" };
-  expect(new BackendError("BACKEND_NOT_CONNECTED", where).message).toBe(
-    "backend a: SSL alert: certificate required",
-  );
+  expect(new BackendError("BACKEND_NOT_CONNECTED", where).detail).toBe("SSL alert: certificate required");
 });
 
 test.for([

@@ -255,7 +255,7 @@ describe("the logger", () => {
     }
 
     expect(story()).toEqual([
-      expect.stringMatching(/^backend b1 failed: connection refused; check that the server is running/),
+      expect.stringMatching(/^backend b1 failed: connection refused \(check that the server is running/),
       ...(losesData
         ? [
             "backend b1 had no lock data, and has been set up",

@@ -6,6 +6,7 @@ import { notConnectedFault, stuckDialFault } from "../../../../../src/core/store
 import type { Backend } from "../../../../../src/core/store/backend.js";
 import type { Connectivity } from "../../../../../src/core/store/connectivity.js";
 import { findLocks, locksStatus } from "../../../../../src/operator/diagnosis/lock-summary.js";
+import { outageRemedies, outageText } from "../../../../../src/operator/diagnosis/backend-summary.js";
 import { diagnose } from "../../../../../src/operator/diagnosis/diagnose.js";
 import { expectedVotes, outageOf } from "../../../../../src/operator/diagnosis/outage.js";
 import type { FaultyBackend } from "../../../../../src/testing/index.js";
@@ -14,13 +15,39 @@ import { ANY_DEPLOYMENT, startedStage, type Stage } from "../stage.js";
 const SLOW_LOGIN = stuckDialFault("b1", "still waiting for the login", undefined);
 const WRONG_PASSWORD = new BackendError("BACKEND_AUTH", { backend: "b1", detail: "wrong password" });
 
-test("an error names a known cause before a timeout, and leaves out the healthy backend", async () => {
+test("an error names each backend that is out, and leaves out the healthy backend", async () => {
   const { stage, locker, links } = await startedStage();
   links[1]?.kill();
   links[2]?.hang();
 
   const { message } = await stage.error(locker.acquire("k", { waitMs: 3_000 }));
-  expect(message).toMatch(/^no quorum for lock "k": b2 failed \(connection refused\), and so did b3\. Check/);
+  expect(message).toMatch(
+    /^no quorum for lock "k": b2 failed \(connection refused\); b3 did not respond in time\. Check/,
+  );
+});
+
+test("with one backend quarantined and one down, every place names both, and gives each remedy once", async () => {
+  const { stage, locker, links, events } = await startedStage();
+  stage.memoryBackends[0]?.restart("lost");
+  await stage.wait(locker.withLock("k", () => stage.time.sleep(5_000)));
+  links[1]?.kill();
+
+  const error = await stage.error(locker.acquire("k", { waitMs: 3_000 }));
+  const report = diagnose(await stage.wait(locker.admin.checkHealth()), ANY_DEPLOYMENT, new Map());
+  const texts = [
+    error.message,
+    events("warning").find(({ code }) => code === "QUORUM_LOST")?.message,
+    outageOf(locker)?.text,
+    [outageText(report), ...outageRemedies(report)].join(". "),
+  ];
+
+  expect(error).toMatchObject({ code: "QUARANTINED", retryAfterMs: expect.any(Number) });
+  for (const text of texts) {
+    expect(text).toMatch(/b1 may have lost locks[^;]*\(quarantined\)/);
+    expect(text).toContain("b2 failed (connection refused)");
+    expect(text).not.toContain("b3");
+    expect(text?.match(/check that the server is running/gi)).toHaveLength(1);
+  }
 });
 
 test("a leader candidate is told of a cause that turns up after the first warning", async () => {
@@ -93,7 +120,7 @@ test("a new process doesn't blame a distant server whose first reply is still on
   expect(message).toContain(": b2 and b3 failed (connection refused). Check");
 });
 
-test("the warning about a first lock names a known cause once, and before a server that is only slow", async () => {
+test("the warning about a first lock names a common cause once, beside a server that is only slow", async () => {
   const { stage } = await startedStage();
   const { locker, links, events } = stage.client();
   links[0]?.refuse(SLOW_LOGIN);
@@ -101,7 +128,7 @@ test("the warning about a first lock names a known cause once, and before a serv
 
   await stage.error(locker.acquire("k", { waitMs: 5_000 }));
   expect(events("warning").find(({ code }) => code === "LONG_WAIT")?.message).toContain(
-    ": b2 and b3 failed (not connected: refused), and so did b1.",
+    ": b1 failed (not connected: still waiting for the login); b2 and b3 failed (not connected: refused).",
   );
 });
 

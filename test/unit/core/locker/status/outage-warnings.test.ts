@@ -44,8 +44,10 @@ test("a holder is told why each backend has stopped voting", async () => {
   stage.memoryBackends[1]?.restart("lost");
   await stage.time.advance(1_000);
   expect(events("warning").map(({ message }) => message)).toEqual([
-    expect.stringMatching(/^b1 is not granting locks: connection refused; check that/),
+    expect.stringMatching(/^b1 is not granting locks: connection refused \(check that/),
     expect.stringMatching(/^b2 is quarantined for 1m\ds/),
-    expect.stringMatching(/^no quorum, so locking has stopped: b1 failed \(connection refused\)\. Check/),
+    expect.stringMatching(
+      /^no quorum, so locking has stopped: b1 failed \(connection refused\); b2 may .*\(quarantined\)\. Check/,
+    ),
   ]);
 });
