@@ -1,6 +1,6 @@
 /** A long lock gets its full TTL after its call has won, and before that call resolves. */
 import { describe, expect, test } from "vitest";
-import type { AcquireOptions, Locker } from "../../../../src/index.js";
+import { BackendError, type AcquireOptions, type Locker } from "../../../../src/index.js";
 import { startedStage } from "../locker/stage.js";
 
 const HOUR_MS = 3_600_000;
@@ -86,6 +86,17 @@ describe.each(Object.entries(KINDS))("a long TTL for %s", (_, take) => {
     for (const link of links) link.resume();
     await time.advance(5_000);
     expect(await remainingMs()).toEqual([]);
+  });
+
+  test("that two backends refuse doesn't blame the third, whose reply is on its way", async () => {
+    const { locker, links, error, untilExtensionIsInFlight } = await setUp();
+    const taking = take(locker, LONG);
+    await untilExtensionIsInFlight();
+    links[0]?.setDelay({ toMs: [20, 20], backMs: [20, 20] });
+    for (const link of links.slice(1))
+      link.refuse(new BackendError("BACKEND_AUTH", { backend: link.name, detail: "wrong password" }));
+    const { message } = await error(taking);
+    expect(message).toContain(": b2 and b3 failed (wrong password). Check the username");
   });
 
   test("is acquired again if the outage outlasts the lease, but not the wait", async () => {
