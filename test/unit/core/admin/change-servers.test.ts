@@ -82,6 +82,20 @@ describe("a change", () => {
     expect(await stampsOn(stage)).toEqual(["retired", OLD, OLD, "retired"]);
   });
 
+  test("doesn't tell a client that a server which stays was removed", async () => {
+    const stage = createStage({ n: 4 });
+    await startedClient(stage, { of: ABC });
+    const operator = stage.client({ of: ABD, beforeStamp: (position) => position === 1 && loseWrite() });
+    await expect(change(stage, operator)).rejects.toThrow(/run it again/);
+
+    for (const of of [ABC, ABD]) {
+      const error = await stage.error(stage.client({ of }).locker.acquire("job"));
+      expect(error).toMatchObject({ ...MISMATCH, backend: "b1" });
+      expect(error.message).toMatch(/change-servers.*interrupted, run it again/);
+      expect(error.message).not.toContain("removed");
+    }
+  });
+
   test.for([0, 1, 2, 3, 4, 5])("can be repeated after write %i has failed", async (failing) => {
     const stage = createStage({ n: 4 });
     const lease = await frozenHolder(stage, stage.client({ of: ABC }));
