@@ -60,6 +60,19 @@ test.each([
   },
 );
 
+test("two independent calls that want the same key aren't advised to be reentrant", async () => {
+  const { stage, locker } = await start();
+  const warnings: string[] = [];
+  locker.on("warning", ({ message }) => warnings.push(message));
+  const first = locker.withLock("a", () => stage.time.sleep(9_000));
+  await stage.time.advance(100);
+
+  const error = await stage.error(locker.withLock("a", { waitMs: 8_000 }, () => undefined));
+  expect(error).toMatchObject({ code: "LOCK_HELD", heldHere: true });
+  expect([error.message, ...warnings].join()).not.toContain("reentrant");
+  await stage.wait(first);
+});
+
 test("inner calls that run side by side exclude each other", async () => {
   const { stage, locker } = await start();
   let inside = 0;
