@@ -55,7 +55,8 @@ await describeWithServer("redis-7", "with backends down", (server) => {
       const lastLine = stderr.trimEnd().split("\n").at(-1);
       expect(code, `${command}: ${stderr}`).toBe(69);
       expect(lastLine, command).toMatch(/no quorum \([01] of 3 ready, 2 needed\)|no quorum for lock/);
-      for (const name of ["b", "c"]) expect(stderr, command).toContain(`quorum-lock: ${name}: `);
+      for (const name of ["b", "c"])
+        expect(lastLine, command).toMatch(new RegExp(` ${name} (failed|did not respond)`));
     }
   });
 });

@@ -32,8 +32,8 @@ await describeWithServer("redis-7", "quorum-lock run that is refused", (server) 
     const run = cli(["run", ...backends, "--key", "k", "--wait", "1m", "--", "echo", "ran"]);
     expect([await run.exited, run.stdout()]).toEqual([69, ""]);
     expect(performance.now() - startedMs).toBeLessThan(50_000);
-    for (const { port } of servers.slice(0, 2))
-      expect(run.stderr()).toContain(`127.0.0.1:${port}: wrong username`);
+    const names = servers.slice(0, 2).map(({ port }) => `redis:127.0.0.1:${port}`);
+    expect(run.stderr()).toContain(`${names.join(" and ")} failed (wrong username`);
     expect(run.stderr()).toMatch(/Check the username and password\n$/);
   });
 

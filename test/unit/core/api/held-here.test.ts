@@ -47,19 +47,22 @@ test.for<[AcquireOptions, number]>([
   [{}, 7_000],
   [{ waitMs: 4_000 }, 4_000],
   [{ retry: { count: 100, delayMs: 200 } }, 7_000],
-])("a nested call with %j warns once within %d ms, and mentions reentrant", async ([options, withinMs]) => {
-  const stage = createStage();
-  const client = await startedClient(stage, { waitMs: 40_000 });
-  const { locker } = client;
-  const outcome = locker.withLock("a", () => locker.withLock("a", options, () => undefined));
-  outcome.catch(() => undefined);
-  const warning = { code: "LONG_WAIT", key: "a", message: expect.stringContaining("reentrant: true") };
+])(
+  "a nested call with %j warns once within %d ms, and points to the outer lease",
+  async ([options, withinMs]) => {
+    const stage = createStage();
+    const client = await startedClient(stage, { waitMs: 40_000 });
+    const { locker } = client;
+    const outcome = locker.withLock("a", () => locker.withLock("a", options, () => undefined));
+    outcome.catch(() => undefined);
+    const warning = { code: "LONG_WAIT", key: "a", message: expect.stringContaining("use it here") };
 
-  await stage.time.advance(withinMs);
-  expect(client.events("warning")).toEqual([warning]);
-  await stage.error(outcome);
-  expect(client.events("warning")).toEqual([warning]);
-});
+    await stage.time.advance(withinMs);
+    expect(client.events("warning")).toEqual([warning]);
+    await stage.error(outcome);
+    expect(client.events("warning")).toEqual([warning]);
+  },
+);
 
 test("calls that take turns at a key, or wait for another locker, don't warn", async () => {
   const stage = createStage();
