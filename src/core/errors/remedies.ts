@@ -2,7 +2,7 @@
  * What to do about a backend fault. An adapter passes its own advice; this file has the advice that all
  * share.
  */
-import type { BackendErrorCode } from "./details.js";
+import type { BackendErrorCode, BackendFault } from "./details.js";
 import { formatWait } from "./format.js";
 
 /** The guides that come with the package, as seen from the user's project. */
@@ -30,7 +30,7 @@ export function appendToUrl(parameter: string): string {
   return `append ?${parameter} to its URL (with & instead of ? if the URL already has parameters)`;
 }
 
-/** `longestMs` is what remains of the quarantine that ends last, so that several backends share one remedy. */
+/** Takes what remains of the quarantine that ends last, so that several backends share one remedy. */
 export function waitForQuarantine(longestMs: number): string {
   return `wait up to ${formatWait(longestMs)}; the quarantine ends automatically`;
 }
@@ -75,6 +75,13 @@ export const LASTING_FAULTS: ReadonlySet<BackendErrorCode> = new Set<BackendErro
  */
 export function needsOperator(code: BackendErrorCode): boolean {
   return LASTING_FAULTS.has(code) || code === "BACKEND_READONLY" || code === "BACKEND_OUT_OF_MEMORY";
+}
+
+/** True if the fault only says that we stopped waiting. The server may be down, or merely far away. */
+export function isSilence({ code, cause }: BackendFault): boolean {
+  // If the network or the server has said anything, that is the cause.
+  if (cause !== undefined) return false;
+  return code === "BACKEND_NOT_CONNECTED" || code === "BACKEND_TIMEOUT" || code === "BACKEND_UNRESPONSIVE";
 }
 
 /**

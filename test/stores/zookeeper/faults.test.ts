@@ -73,7 +73,11 @@ await describeWithServer("zookeeper", "what ZooKeeper refuses", () => {
     const client = createClient(`127.0.0.1:${place.port}`);
     client.addAuthInfo("no-such-scheme", Buffer.from("secret"));
     const opened = session(zookeeper(client));
-    await eventualFault(() => opened.status(), "BACKEND_AUTH", /invalid credentials$/);
+    await eventualFault(
+      () => opened.status(),
+      "BACKEND_AUTH",
+      /invalid credentials \(check the username and password\)$/,
+    );
   });
 
   test("a missing chroot is refused", async ({ place, session, witness }) => {

@@ -7,7 +7,7 @@
  * each of its faults.
  */
 import { needsOperator, type BackendError, type BackendErrorCode } from "../../errors/errors.js";
-import { isSilence } from "../status/classify.js";
+import { isSilence } from "../../errors/remedies.js";
 import { elapsedMs, type Instant } from "../../protocol/time.js";
 
 /** "write" is any other request that may write, such as a release. */

@@ -3,7 +3,6 @@
  * dashboard all build on {@link classify}, so the same evidence gives the same result. A locker passes its
  * latest replies, and `check` those of its own probes. The protocol never depends on the result.
  */
-import type { BackendFault } from "../../errors/details.js";
 import type { BackendError, BackendErrorCode } from "../../errors/errors.js";
 
 /**
@@ -49,11 +48,4 @@ export function classify({
 
 export function isUnreachable(code: BackendErrorCode | undefined): boolean {
   return UNREACHABLE.has(code);
-}
-
-/** True if the fault only says that we stopped waiting. The server may be down, or merely far away. */
-export function isSilence({ code, cause }: BackendFault): boolean {
-  // If the network or the server has said anything, that is the cause.
-  if (cause !== undefined) return false;
-  return code === "BACKEND_NOT_CONNECTED" || code === "BACKEND_TIMEOUT" || code === "BACKEND_UNRESPONSIVE";
 }

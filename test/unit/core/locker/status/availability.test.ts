@@ -5,7 +5,7 @@ import { BackendError, createLocker } from "../../../../../src/index.js";
 import { notConnectedFault, stuckDialFault } from "../../../../../src/core/store/backend-errors.js";
 import type { Backend } from "../../../../../src/core/store/backend.js";
 import type { Connectivity } from "../../../../../src/core/store/connectivity.js";
-import { findLocks, locksStatus } from "../../../../../src/operator/diagnosis/lock-summary.js";
+import { coverageText, findLocks, locksStatus } from "../../../../../src/operator/diagnosis/lock-summary.js";
 import { outageRemedies, outageText } from "../../../../../src/operator/diagnosis/backend-summary.js";
 import { diagnose } from "../../../../../src/operator/diagnosis/diagnose.js";
 import { expectedVotes, outageOf } from "../../../../../src/operator/diagnosis/outage.js";
@@ -108,6 +108,15 @@ test("a backend that can't list its keys is not down, and an empty partial listi
 
   expect.soft(locksStatus(await stage.wait(findLocks(locker, {}))).text).toBe("locks unknown");
   expect([outageOf(locker), faults]).toEqual([undefined, []]);
+});
+
+test("a partial listing names its missing backends together, and gives their remedy once", async () => {
+  const { stage, locker, links } = await startedStage();
+  for (const link of links.slice(1)) link.kill();
+
+  expect(coverageText(await stage.wait(findLocks(locker, {})))).toMatch(
+    /^held locks may be missing: b2 and b3 failed \(connection refused\)\. Check that the server[^.]*$/,
+  );
 });
 
 test("a new process doesn't blame a distant server whose first reply is still on its way", async () => {
