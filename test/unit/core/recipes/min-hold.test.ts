@@ -437,7 +437,7 @@ test("a try that waits for the servers counts as one call, with all of its attem
   const { stage, locker, links } = await startedStage(DEFAULTS);
   const failures: unknown[] = [];
   locker.on("acquireFailed", (event) => failures.push(event));
-  for (const link of links.slice(1)) link.down();
+  for (const link of links.slice(1)) link.kill();
 
   const error = await stage.error(locker.tryWithLock("k", { minHoldMs: 20_000 }, noWork));
   const isAbout = (value: number): unknown =>
