@@ -79,7 +79,7 @@ afterAll(() => project?.remove());
 
 test.each(["node", "jsdom"])("Jest 29 in its %s environment, with the setup of the docs", async (name) => {
   const page = readFileSync(new URL("../../../docs/locking/testing.md", import.meta.url), "utf8");
-  await project.write("setup.js", /^Symbol\.asyncDispose .*$/m.exec(page)?.[0] ?? "");
+  await project.write("setup.js", /Symbol\.asyncDispose \?\?= [^`]*/.exec(page)?.[0] ?? "");
   const config = { preset: "ts-jest", testEnvironment: name, setupFiles: ["./setup.js"] };
   await project.write("jest.config.json", JSON.stringify(config));
   const report: unknown = JSON.parse(await project.run("node_modules/.bin/jest", ["--ci", "--json"]));
