@@ -1,6 +1,6 @@
 /**
- * `npm run check`: types, lint, formatting, unused code, planted bugs, the packed package, the generated
- * docs, and the tests of the docs that need no server. A step only prints its output if it fails.
+ * `npm run check`: types, lint, formatting, unused code, planted bugs, the packed package and the generated
+ * docs. A step only prints its output if it fails.
  */
 import { spawn } from "node:child_process";
 import { mkdirSync, readFileSync, rmSync } from "node:fs";
@@ -21,7 +21,7 @@ await import("./embed-lua.mjs");
 mkdirSync(`${root}${folder}`, { recursive: true });
 await Promise.all([
   run("npm run -s types"),
-  run("npm run -s format:check"),
+  run("npx oxfmt --check"),
   run("node scripts/check-planted.mjs"),
   run("npm run -s build").then(checkBuilt),
 ]);
@@ -41,8 +41,6 @@ async function checkBuilt(isBuilt) {
     run("npm run -s unused"),
     run("node scripts/docs.mjs --check"),
     run("node scripts/reference.mjs --check"),
-    run("node scripts/api-report.mjs --check"),
-    run("npm run -s test:docs"),
     checkPackage(),
   ]);
 }

@@ -6,42 +6,24 @@ on:
 permissions:
   contents: read
 jobs:
+  parts:
+    runs-on: ubuntu-latest
+    outputs:
+      list: ${{ steps.parts.outputs.list }}
+    steps:
+      - uses: actions/checkout@v4
+      - id: parts
+        run: |
+          node --input-type=module >> "$GITHUB_OUTPUT" <<'END'
+          import { NIGHTLY_PARTS } from "./scripts/nightly-parts.mjs";
+          console.log(`list=${JSON.stringify(NIGHTLY_PARTS)}`);
+          END
   test:
+    needs: parts
     strategy:
       fail-fast: false
       matrix:
-        part:
-          - conformance
-          - faults
-          - volume
-          - fleet
-          - slow-commits
-          - logins
-          - exit
-          - upgrade
-          - condition-rules
-          - adapters
-          - stores
-          - patroni
-          - clusters
-          - soak
-          - service
-          - chaos
-          - exhaustive
-          - specification
-          - planted-bugs
-          - properties
-          - each-request
-          - property-rules
-          - other-rules
-          - traffic
-          - simulation
-          - first-use
-          - docs
-          - cli-and-others
-          - oldest-drivers
-          - newest-drivers
-          - newest-node
+        part: ${{ fromJSON(needs.parts.outputs.list) }}
     runs-on: ubuntu-latest
     container:
       image: node:20-bookworm
