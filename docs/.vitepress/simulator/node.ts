@@ -17,8 +17,12 @@ export function setMaxListeners(): void {
 
 export const inspect = { custom: Symbol("inspect") };
 
+const bytesOf = (text: string): Uint8Array => new TextEncoder().encode(text);
+export const Buffer = { from: bytesOf, byteLength: (text: string): number => bytesOf(text).length };
+
 /** A page has only one realm. */
 export const types = {
+  isNativeError: (value: unknown): boolean => value instanceof Error,
   isPromise: (value: unknown): boolean => value instanceof Promise,
   isSet: (value: unknown): boolean => value instanceof Set,
   isMap: (value: unknown): boolean => value instanceof Map,
@@ -50,8 +54,8 @@ export class AsyncResource {
 export const fakeableTimersOf = <T>(system: T): T => system;
 
 /**
- * Stands in for `node:process`. The simulator's stores have no batches, so nothing waits for the end of a
- * turn.
+ * Stands in for `node:process` and `node:timers`. Simulated processes have timers of their own, and their
+ * stores have no batches, so nothing waits for the end of a turn.
  */
 export default { nextTick: queueMicrotask };
 

@@ -1,4 +1,5 @@
 /** Quotes keys as a shell reads them. An operator pastes them after `quorum-lock inspect`. */
+import { Buffer } from "node:buffer";
 
 /** Control characters, line breaks, invisible characters, and spaces other than the plain one. */
 const UNSEEN = /[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/u;

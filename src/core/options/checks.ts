@@ -1,4 +1,5 @@
 /** Validation that several options share. */
+import { Buffer } from "node:buffer";
 import { isReadable, MAX_LABEL_BYTES, ownerSuffix } from "../protocol/owner.js";
 import { MAX_FENCE, tokenIn } from "../protocol/token.js";
 import { validityMs, type ClockBounds } from "../protocol/validity.js";

@@ -1,4 +1,5 @@
 /** Validation of lock keys. */
+import { Buffer } from "node:buffer";
 import { InvalidKeyError, InvalidOptionError } from "../errors/errors.js";
 
 /** The maximum length of a key, in UTF-8 bytes. */
