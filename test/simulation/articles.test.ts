@@ -43,7 +43,7 @@ test.each(Object.entries(PAGES))("%s", async (page, endings) => {
       await player.skip(atMs);
       const { world } = player;
       const views = await Promise.all(world.servers.map((server) => world.inspect(server)));
-      said.push(narrate(world, views)?.text ?? "");
+      said.push(narrate(world, views, player.scenario.without).text);
     }
     player.end();
     const ending = endings[i];

@@ -1,8 +1,17 @@
 /** Each scene of the simulator makes its point. `test/docs/nightly/site/` tests the page that plays them. */
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { createPlayer } from "../../docs/.vitepress/simulator/player.js";
 import { createDirector, SCENES, type Scene } from "../../docs/.vitepress/simulator/scenes.js";
 import { narrate } from "../../docs/.vitepress/simulator/narration.js";
+import {
+  FAILING_RUNS,
+  PLAIN,
+  readScenario,
+  type Rule,
+  type Strike,
+} from "../../docs/.vitepress/simulator/scenario.js";
+import { holders, letterOf, votes } from "../../docs/.vitepress/simulator/world.js";
 
 const STEP_MS = 5;
 const END_MS = 10_000;
@@ -30,14 +39,14 @@ const POINTS: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** A scene, and what its sentences say while time passes. */
-async function open({ scenario }: Scene) {
+async function open({ scenario }: Pick<Scene, "scenario">) {
   const options = { speed: () => 1, isCalm: () => true, isStory: false, onChange: async () => undefined };
   const player = await createPlayer({ scenario, ...options });
   const { world } = player;
   const next = async (): Promise<string> => {
     await player.skip(world.nowMs() + STEP_MS);
     const views = await Promise.all(world.servers.map((server) => world.inspect(server)));
-    return narrate(world, views)?.text ?? "";
+    return narrate(world, views, scenario.without).text;
   };
   return { player, world, next };
 }
@@ -103,4 +112,57 @@ test("explains the effect of a reader's faults in every scene", async () => {
   await player.strike([["pause", "A", FROZEN_MS]]);
   await until("Rejected. A has token");
   player.end();
+});
+
+/** The other two can only be turned off in the site's bundle, so the tests in a browser play their runs. */
+const RULES: Rule[] = ["fencing", "quarantine"];
+
+test.each(RULES)("a run breaks without the rule %s, and not with it", async (rule) => {
+  const scenario = readScenario(FAILING_RUNS[rule]);
+  expect(scenario.without).toEqual([rule]);
+  const breaches = [];
+  for (const without of [scenario.without, []]) {
+    const { player, world } = await open({ scenario: { ...scenario, without } });
+    await player.skip(3_000);
+    breaches.push(world.breach() !== undefined);
+    player.end();
+  }
+  expect(breaches).toEqual([true, false]);
+});
+
+const clicks = fc.array(
+  fc.record({
+    strike: fc.oneof(
+      fc.tuple(fc.constantFrom("kill", "start"), fc.constantFrom("1", "2", "3")),
+      fc.tuple(fc.constant("pause"), fc.constantFrom("A", "B")),
+    ) as fc.Arbitrary<Strike>,
+    steps: fc.integer({ min: 1, max: 60 }),
+  }),
+  { minLength: 4, maxLength: 8 },
+);
+const rulesOff = fc.subarray(RULES, { maxLength: 1 });
+
+test("the banner describes the present state, whatever the reader clicks", async () => {
+  const isTrueOfState = fc.asyncProperty(clicks, rulesOff, async (all, without) => {
+    const { player, world, next } = await open({ scenario: { ...PLAIN, without } });
+    for (const { strike, steps } of all) {
+      await player.strike([strike]);
+      for (let step = 0; step < steps; step++) {
+        const text = await next();
+        const views = await Promise.all(world.servers.map((server) => world.inspect(server)));
+        const voting = views.filter(votes).length;
+        const holding = [...new Set(holders(world).map(letterOf))].sort();
+
+        const count = /(\d) of 3/.exec(text)?.[1] ?? (text.includes("No server can vote") ? 0 : voting);
+        expect(Number(count), text).toBe(voting);
+        expect(/have the lock/.test(text), text).toBe(holding.length > 1);
+        const [, holder] = /\b([AB]) (?:has|keeps|gets) the lock/.exec(text) ?? [];
+        if (holder !== undefined) expect(holding, text).toEqual([holder]);
+        if (/Nobody has|for the lock|work has to wait/.test(text)) expect(holding, text).toEqual([]);
+        expect(text.startsWith("Broken"), text).toBe(world.breach() !== undefined);
+      }
+    }
+    player.end();
+  });
+  await fc.assert(isTrueOfState, { seed: 1, numRuns: 25 });
 });

@@ -1,7 +1,8 @@
-/** The state of the world in one plain sentence. */
+/** The banner above the picture. It follows from the present state, so it can't be out of date. */
 import { isValidAt, type LeaseRecord } from "../../../test/simulation/history.js";
 import { missing } from "./account.js";
 import type { Client } from "./client.js";
+import { RULES, type Rule } from "./scenario.js";
 import { holders, letterOf, votes, type Breach, type ServerView, type World } from "./world.js";
 
 export interface Narration {
@@ -16,27 +17,40 @@ export interface Narration {
 
 /** How long a rejected write stays on display. */
 const NEWS_MS = 300;
-/** A lock is briefly free whenever it changes hands, which isn't worth reporting. */
-const FREE_MS = 120;
 
-/** Undefined while nothing has changed that is worth a sentence. */
-export function narrate(world: World, views: readonly ServerView[]): Narration | undefined {
-  const breach = world.breach();
-  if (breach !== undefined) return { key: "broken", mood: "broken", text: breachText(world, breach) };
-  const [holder] = holders(world);
-  return news(world) ?? (holder === undefined ? free(world, views) : held(world, views, holder));
+/** `without` lists the rules that are off. */
+export function narrate(world: World, views: readonly ServerView[], without: readonly Rule[]): Narration {
+  const [now, breach] = [present(world, views), world.breach()];
+  if (breach === undefined) return now;
+
+  const why = without.map((rule) => ` ${RULES[rule]}`).join("");
+  const isOngoing = breach.kind === "two holders" && now.mood === "broken";
+  const text = isOngoing ? now.text + why : `${breachText(world, breach)}${why} Now: ${now.text}`;
+  return { key: "broken", mood: "broken", text };
 }
 
+/** In the past tense, since the world goes on. Only money that is gone stays so. */
 export function breachText(world: World, { kind, holders: both }: Breach): string {
   const gone = `€${missing(world.account)} is gone.`;
   switch (kind) {
     case "two holders":
-      return `Broken: ${both.join(" and ")} both have the lock.`;
+      return `Broken: ${both.join(" and ")} had the lock at the same time.`;
     case "old write":
       return `Broken: a stale write replaced a newer one. ${gone}`;
     case "lost deposit":
       return `Broken: the workers overwrote each other's deposits. ${gone}`;
   }
+}
+
+function present(world: World, views: readonly ServerView[]): Narration {
+  const all = holders(world);
+  const letters = [...new Set(all.map(letterOf))].sort();
+  if (letters.length > 1) {
+    const text = `Broken: ${letters.join(" and ")} ${letters.length === 2 ? "both" : "all"} have the lock.`;
+    return { key: "broken", mood: "broken", text };
+  }
+  const holder = all.at(-1);
+  return news(world) ?? (holder === undefined ? free(world, views) : held(world, views, holder));
 }
 
 /** Numbers tokens 1, 2, 3 and so on. Real tokens have 16 digits, but only their order matters. */
@@ -54,7 +68,7 @@ function news(world: World): Narration | undefined {
   return { key: "rejected", mood: "saved", text };
 }
 
-function free(world: World, views: readonly ServerView[]): Narration | undefined {
+function free(world: World, views: readonly ServerView[]): Narration {
   const { clients, faults, nowMs } = world;
   const leases = world.leases();
   const voting = views.filter(votes).length;
@@ -68,19 +82,18 @@ function free(world: World, views: readonly ServerView[]): Narration | undefined
   const late = clients.find((client) => isLate(client, nowMs()));
   if (late !== undefined) {
     if (!isFrozen(late, nowMs())) return awake(world, late);
-    if (leases.at(-1) !== late.lease) return undefined;
     const text = `${late.letter}'s lock has expired. Now another worker can get it.`;
     return { key: "run out", mood: "calm", text };
   }
   const fault = faults.at(-1);
-  if (fault?.what === "start" && !leases.some(({ wonAtMs }) => wonAtMs > fault.atMs)) {
+  const isServerBack = fault?.what === "start" && views[Number(fault.whom) - 1]?.isUp === true;
+  if (isServerBack && !leases.some(({ wonAtMs }) => wonAtMs > fault.atMs)) {
     const text = `Server ${fault.whom} is back, and ${majority(world, voting)} again.`;
     return { key: "back", mood: "calm", text };
   }
-  if (leases.some(({ overAtMs }) => overAtMs <= nowMs() && nowMs() - overAtMs < FREE_MS)) return undefined;
-  const asking = waiting(clients);
-  if (asking.length === 0) return { key: "free", mood: "calm", text: "The lock is free." };
-  const text = `${asking.join(" and ")} ${asking.length === 1 ? "asks" : "ask"} all ${views.length} servers for the lock.`;
+  const asking = waiting(clients, nowMs());
+  if (asking.length === 0) return { key: "free", mood: "calm", text: "Nobody has the lock." };
+  const text = `${asking.join(" and ")} ${asking.length === 1 ? "asks" : "ask"} the servers for the lock.`;
   return { key: "asking", mood: "calm", text };
 }
 
@@ -115,7 +128,7 @@ function held(world: World, views: readonly ServerView[], holder: LeaseRecord): 
       : `${loss(views)}. ${letter} keeps the lock, because ${majority(world, voting)}.`;
     return { key: isNew ? `majority ${letter}` : "minority lost", mood: "calm", text };
   }
-  const others = waiting(world.clients);
+  const others = waiting(world.clients, nowMs);
   const wait =
     others.length === 0 ? "" : ` ${others.join(" and ")} ${others.length === 1 ? "has" : "have"} to wait.`;
   return { key: `held ${letter}`, mood: "calm", text: `${letter} has the lock, with token ${token}.${wait}` };
@@ -146,8 +159,9 @@ function majority({ quorum, servers }: World, voting: number): string {
   return `${voting} of ${servers.length} are ${isMajority ? "a majority" : "enough without the rule"}`;
 }
 
-function waiting(clients: readonly Client[]): readonly string[] {
-  return clients.filter(({ step }) => step === "waiting").map(({ letter }) => letter);
+function waiting(clients: readonly Client[], nowMs: number): readonly string[] {
+  const isRunning = (client: Client): boolean => !client.process.hasCrashed() && !isFrozen(client, nowMs);
+  return clients.filter((each) => each.step === "waiting" && isRunning(each)).map(({ letter }) => letter);
 }
 
 function isFrozen({ process }: Client, nowMs: number): boolean {

@@ -15,8 +15,8 @@ export type Kind = "scenes" | "full" | "article";
 export interface Actions {
   readonly play: (scene: Scene) => void;
   readonly toggle: () => void;
-  /** Searches for a failing run with this rule disabled, or with all rules enabled. */
-  readonly search: (without: readonly Rule[]) => void;
+  /** Undefined turns all rules on. */
+  readonly turnOff: (rule: Rule | undefined) => void;
 }
 
 export interface Page {
@@ -35,8 +35,6 @@ export interface Page {
   timeline(draw: (width: number) => { readonly height: number; readonly content: string }): void;
   /** Points the link at the scenario on display. */
   link(hash: string): void;
-  /** Shows a search result. Screen readers announce nothing while the search is running. */
-  found(text: string, isBusy: boolean): void;
 }
 
 interface Tabs {
@@ -47,29 +45,28 @@ interface Tabs {
 }
 
 /** The buttons of the rules, and what happens without each. */
-const SEARCHES: readonly (readonly [Rule | undefined, string, string])[] = [
+const SWITCHES: readonly (readonly [Rule | undefined, string, string])[] = [
   ["fencing", "Don't check tokens", "A worker that froze overwrites newer data."],
   ["majority", "Don't ask for a majority", "One vote is enough, so both get the lock."],
   ["quarantine", "Let restarted servers vote at once", "They lose a lock and grant it again."],
   ["counting", "Start the clock too late", "A worker trusts its lock for too long."],
-  [undefined, "Keep all the rules", "Search for ten seconds. Nothing breaks."],
+  [undefined, "Keep all the rules", "The same faults do no harm."],
 ];
 const MAX_LINES = 60;
 
 export function createPage(kind: Kind, actions: Actions): Page {
   const tabs = createTabs(actions.play);
-  const rules = createRules(actions.search);
+  const rules = createRules(actions.turnOff);
   const sentence = element("p", { class: "sentence" });
   const playButton = element("button", { type: "button", class: "play", click: actions.toggle }, "Play");
   const stage = element("div");
   const svg = drawing("timeline");
   svg.setAttribute("aria-hidden", "true");
-  const found = element("p", { class: "found", role: "status" });
   const log = element("ol", { class: "log", tabindex: 0, "aria-label": "What happened" });
   const isFull = kind === "full";
   const link = element("a", { class: "link" }, isFull ? "Link to this run" : "Open in the simulator");
   const heading = (text: string): HTMLElement => element("h2", {}, text);
-  const breakIt = [heading("Turn off a rule and watch it break"), ...rules.buttons, found];
+  const breakIt = [heading("Turn off a rule and watch it break"), ...rules.buttons];
   const aside = element("aside", {}, ...breakIt, heading("What happened"), log);
   const root = element("div", { class: `lesson ${kind}` });
   if (kind !== "article") root.append(tabs.root);
@@ -109,10 +106,6 @@ export function createPage(kind: Kind, actions: Actions): Page {
       const href = isFull ? hash : `${import.meta.env.BASE_URL}simulator${hash}`;
       if (link.getAttribute("href") !== href) link.setAttribute("href", href);
     },
-    found(text, isBusy): void {
-      found.setAttribute("aria-busy", `${isBusy}`);
-      say(found, text);
-    },
   };
 }
 
@@ -137,13 +130,13 @@ function createTabs(play: Actions["play"]): Tabs {
   };
 }
 
-function createRules(search: Actions["search"]): {
+function createRules(turnOff: Actions["turnOff"]): {
   readonly buttons: readonly HTMLElement[];
   /** Shows which rules are disabled. */
   mark(without: readonly Rule[]): void;
 } {
-  const all = SEARCHES.map(([rule, name, text]) => {
-    const click = (): void => search(rule === undefined ? [] : [rule]);
+  const all = SWITCHES.map(([rule, name, text]) => {
+    const click = (): void => turnOff(rule);
     const parts = [element("b", {}, name), element("small", {}, text)];
     return { rule, button: element("button", { type: "button", click }, ...parts) };
   });

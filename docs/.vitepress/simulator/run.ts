@@ -2,7 +2,7 @@
 import type { Page } from "./page.js";
 import { createPicture, type Picture } from "./picture.js";
 import { createPlayer, type Player } from "./player.js";
-import { RULES, scenarioText, type FaultName, type Scenario } from "./scenario.js";
+import { scenarioText, type FaultName, type Scenario } from "./scenario.js";
 import { createDirector, type Director, type Scene } from "./scenes.js";
 import { createStory } from "./story.js";
 import { narrate, type Narration } from "./narration.js";
@@ -111,19 +111,16 @@ export function startRun(options: RunOptions): Run {
   async function paint(world: World, picture: Picture): Promise<void> {
     const views = await Promise.all(world.servers.map((server) => world.inspect(server)));
     picture.show(world, views);
-    const news = narrate(world, views);
-    if (news !== undefined) showNarration(news);
+    showNarration(narrate(world, views, scenario.without));
     page.timeline((width) => timelineSvg(world, width));
     page.link(`#${scenarioText(player?.scenario ?? scenario)}`);
   }
 
   function showNarration(news: Narration): void {
-    const why = news.mood === "broken" ? scenario.without.map((rule) => ` ${RULES[rule]}`).join("") : "";
-    const text = news.text + why;
-    page.showNarration({ ...news, text });
+    page.showNarration(news);
     if (shown.has(news.key)) return;
     shown.add(news.key);
-    readUntil = performance.now() + readingMs(text);
+    readUntil = performance.now() + readingMs(news.text);
   }
 
   /** Injects the scene's next faults when they are due. After the last beat, moves on to the next scene. */

@@ -5,13 +5,14 @@ import { describeInBrowser } from "./browser.js";
 
 const LAPTOP = { width: 1280, height: 800 };
 const HURRY = 10;
+const TWO_HOLDERS = /both have the lock|had the lock at the same time/;
 
 /** What breaks without a rule, by the name of its button. */
 const RULES = {
   "Don't check tokens": /€\d+ is gone/,
-  "Don't ask for a majority": /both have the lock/,
-  "Let restarted servers vote": /both have the lock/,
-  "Start the clock too late": /both have the lock/,
+  "Don't ask for a majority": TWO_HOLDERS,
+  "Let restarted servers vote": TWO_HOLDERS,
+  "Start the clock too late": TWO_HOLDERS,
 };
 
 const sentence = (page: Page) => page.locator(".lesson .sentence");
@@ -81,19 +82,19 @@ await describeInBrowser("the simulator", (open) => {
     await playButton(page, "Play again").waitFor();
   });
 
-  test("finds no run that breaks with all rules, and clears the broken one", async () => {
+  test("turns all rules on again, and its address follows", async () => {
     const page = await open("/simulator", { hurry: HURRY });
     const broken = page.getByRole("button", { name: "Don't ask for a majority" });
     await broken.click();
-    await sentence(page)
-      .filter({ hasText: /both have the lock/ })
-      .waitFor();
+    await sentence(page).filter({ hasText: TWO_HOLDERS }).waitFor();
+
+    expect(page.url()).toContain("without=majority");
 
     await page.getByRole("button", { name: "Keep all the rules" }).click();
-    await page.getByText(/^Tried \d+ runs\. None failed\./).waitFor();
-    expect(await sentence(page).innerText()).not.toContain("both have the lock");
+    await sentence(page).filter({ hasText: "has the lock, with token 2" }).waitFor();
+    expect(await sentence(page).innerText()).not.toContain("Broken");
+    expect(page.url()).not.toContain("without");
     expect(await broken.getAttribute("aria-pressed")).toBe("false");
-    await playButton(page, "Play").waitFor();
   });
 
   test("a link replays its run exactly, with the clicks in it", async () => {
@@ -114,7 +115,7 @@ await describeInBrowser("the simulator", (open) => {
     const page = await open("/internals/redlock", { hurry: HURRY });
     const world = page.locator(".lesson").last();
     await world.getByRole("button", { name: "Play" }).click();
-    await world.locator(".sentence").filter({ hasText: "both have the lock" }).waitFor();
+    await world.locator(".sentence").filter({ hasText: TWO_HOLDERS }).waitFor();
     await world.getByText("Open in the simulator").click();
     await page.getByRole("heading", { name: "Simulator" }).waitFor();
     await page.locator('.lesson.full [aria-pressed="true"]').filter({ hasText: "Start the clock" }).waitFor();
