@@ -1,8 +1,9 @@
 /** Quotes keys as a shell reads them. An operator pastes them after `quorum-lock inspect`. */
 import { Buffer } from "node:buffer";
+import { JOINER } from "./escape.js";
 
 /** Control characters, line breaks, invisible characters, and spaces other than the plain one. */
-const UNSEEN = /[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/u;
+export const UNPRINTABLE: RegExp = new RegExp(`(?!${JOINER})[^\\p{L}\\p{M}\\p{N}\\p{P}\\p{S} ]`, "gu");
 /** A shell still interprets these between double quotes. */
 const SPECIAL_IN_QUOTES = /["$`\\!]/;
 
@@ -11,7 +12,7 @@ const SPECIAL_IN_QUOTES = /["$`\\!]/;
  * names the same key.
  */
 export function shellWord(text: string): string {
-  if (UNSEEN.test(text)) return `$'${text.replace(/[^\p{L}\p{N} _#:./-]/gu, bytesOf)}'`;
+  if (text.search(UNPRINTABLE) !== -1) return `$'${text.replace(/[^\p{L}\p{N} _#:./-]/gu, bytesOf)}'`;
   return SPECIAL_IN_QUOTES.test(text) ? `'${text.replaceAll("'", "'\\''")}'` : `"${text}"`;
 }
 

@@ -74,6 +74,9 @@ function checkAge() {
 setInterval(checkAge, 1000);
 document.addEventListener("visibilitychange", checkAge);
 
+// After Back, the browser shows the old list, but would keep the filter that was typed for the next one.
+addEventListener("pageshow", ({ persisted }) => persisted && document.querySelector("form").reset());
+
 addEventListener("pointerdown", (event) => (isPointerDown = event.button === 0));
 for (const name of ["pointerup", "pointercancel", "blur"]) addEventListener(name, () => (isPointerDown = false));
 `;

@@ -93,10 +93,22 @@ export function summarizeLock(report: KeyReport): LockSummary {
   };
 }
 
-/** Explains the status "min-hold". Undefined if no lock has it. */
-export function minHoldText(reports: readonly KeyReport[]): string | undefined {
-  if (!reports.some(({ job }) => job === "unknown")) return undefined;
-  return `${JOBS.unknown.text}: the lock is in its minimum hold, and we don't know whether its job is still running`;
+/** What each status means. */
+export const STATUSES: Readonly<Record<string, string>> = {
+  held: "a quorum of the backends shows the same holder",
+  running: "quorum-lock run is alive under its minimum hold, or was killed less than one TTL ago",
+  finished: "the command has succeeded, and its minimum hold still lasts",
+  failed: "the command has failed, or was asked to stop and may still be running",
+  "min-hold": "the lock is in its minimum hold, and we don't know whether its job is still running",
+  contended: "the backends are split between several owners",
+  leftover: "the lock has no quorum, and will expire",
+  unknown: "too few backends can say whether the lock is held",
+};
+
+/** One line for each status that the locks have. */
+export function legendOf(reports: readonly KeyReport[]): readonly string[] {
+  const shown = new Set(reports.map((report) => shownStatus(report).text));
+  return Object.entries(STATUSES).flatMap(([name, text]) => (shown.has(name) ? `${name}: ${text}` : []));
 }
 
 type Owner = Pick<KeyReport, "label" | "process" | "ownerHash">;
@@ -112,14 +124,23 @@ function ownerName({ label, process, ownerHash }: Owner): string {
   return label === undefined ? `owner ${ownerHash}` : holderName(label, process);
 }
 
-/** True if the key, the status or an owner contains `text`, as it is stored or shown. Ignores case. */
-export function matchesFilter(report: KeyReport, text: string): boolean {
+/**
+ * True if the lock has that status, and its key, token or an owner contains `text`, as it is stored or shown.
+ * Ignores case. An empty part of the filter matches every lock.
+ */
+export function matchesFilter(
+  report: KeyReport,
+  { text, status }: Record<"text" | "status", string>,
+): boolean {
+  if (status !== "" && status !== shownStatus(report).text) return false;
   const wanted = text.trim().toLowerCase();
   if (wanted === "") return true;
 
   const owners = ownersOf(report);
   const stored = [report.key, ...owners.map(({ label = "" }) => label)];
-  const shown = [keyText(report.key), shownStatus(report).text, owners.map(ownerName).join(", ")];
+  const shown = [keyText(report.key), owners.map(ownerName).join(", ")];
+  // Any few digits are part of some token, so a token must match as a whole.
+  if (wanted === report.token?.toString()) return true;
   return [...stored, ...shown].some((each) => each.toLowerCase().includes(wanted));
 }
 

@@ -1,9 +1,6 @@
 /** Untrusted strings and times as text, for the terminal and the dashboard. */
-import { shellWord } from "../../core/errors/shell-word.js";
+import { shellWord, UNPRINTABLE } from "../../core/errors/shell-word.js";
 import { hostTimeZone } from "./host-time-zone.js";
-
-/** Control characters, line breaks, invisible characters, and those that change the direction of text. */
-const UNPRINTABLE = /[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/gu;
 
 /** Letters, digits, emoji, and the punctuation that means nothing to a shell. */
 const PLAIN_WORD = /^(?![#=])[\p{L}\p{M}\p{N}\p{So}_#=:./@%+,-]+$/u;

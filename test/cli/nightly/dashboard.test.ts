@@ -88,15 +88,27 @@ await describeWithServer("chromium", "the dashboard", () => {
   test("filters by status, and doesn't call an outage empty", async ({ cli, redises }) => {
     const servers = await redises(3);
     const { host, dashboard } = await deploy(cli, servers);
-    await host.acquire("payouts", KEPT);
+    const { token } = await host.acquire("payouts", KEPT);
+    await host.acquire("not-a-min-hold", KEPT);
     await host.tryWithLock("report", { minHoldMs: 600_000 }, () => undefined);
     const { page } = await open(dashboard.url);
     await shows(page, "report");
 
-    await page.getByRole("searchbox").fill("min-hold");
-    await page.getByRole("searchbox").press("Enter");
-    await page.getByText("payouts").waitFor({ state: "detached" });
-    await expect.poll(() => page.locator("#locks th.key").allInnerTexts()).toEqual(["report"]);
+    const keys = (): Promise<string[]> => page.locator("#locks th.key").allInnerTexts();
+    const [text, status] = [page.getByRole("searchbox"), page.getByRole("combobox")];
+    await status.selectOption("min-hold");
+    await text.press("Enter");
+    await expect.poll(keys).toEqual(["report"]);
+
+    await status.selectOption("");
+    await text.fill(String(token));
+    await text.press("Enter");
+    await expect.poll(keys).toEqual(["payouts"]);
+    await shows(page, "held: a quorum");
+
+    await page.goBack();
+    await expect.poll(keys).toEqual(["report"]);
+    expect([await text.inputValue(), await status.inputValue()]).toEqual(["", "min-hold"]);
 
     for (const server of servers) await server.stop();
     await shows(page, "can't say which locks are held");
