@@ -22,7 +22,7 @@ const INCIDENTS: Readonly<Record<string, (world: World) => Promise<void>>> = {
   "a lossless switchover": (world) =>
     world.routinely(async () => {
       await world.outage(world.upTo(12_000));
-      world.server.promoteStandby();
+      await world.server.promoteStandby();
     }),
 
   "a restart of the load balancer": (world) =>
@@ -36,10 +36,10 @@ const INCIDENTS: Readonly<Record<string, (world: World) => Promise<void>>> = {
     const holder = world.newHost();
     // A request is only sent again if its connection has worked before.
     await world.tryToLock("earlier", holder);
-    world.server.isStandbyStalled = true;
+    world.server.stallStandby();
     await world.tryToLock("stalled", holder);
     await world.time.advance(world.upTo(5_000));
-    world.server.promoteStandby();
+    await world.server.promoteStandby();
 
     await world.tryToLock("stalled");
   },
@@ -52,7 +52,7 @@ const INCIDENTS: Readonly<Record<string, (world: World) => Promise<void>>> = {
   async "a lossless switchover just after a data loss"(world) {
     await world.loseData();
     if (world.upTo(1) < 0.5) await world.tryToLock("lost");
-    world.server.promoteStandby();
+    await world.server.promoteStandby();
     await world.tryToLock("lost");
   },
 };
@@ -113,17 +113,16 @@ class World {
   }
 
   async outage(ms: number): Promise<void> {
-    this.server.isDown = true;
+    this.server.down(ms);
     await this.time.advance(ms);
-    this.server.isDown = false;
   }
 
   /** Loses a lock that is in use. */
   async loseData(): Promise<void> {
-    const { confirmed } = this.server;
+    const backup = this.server.backUp();
     await this.tryToLock("lost");
     await this.time.advance(this.upTo(PERIOD_MS));
-    this.server.goBackTo(confirmed);
+    await this.server.goBackTo(backup);
   }
 
   async recover(): Promise<void> {

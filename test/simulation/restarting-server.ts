@@ -1,71 +1,52 @@
 /**
- * A server like Redis, for `restart-world.ts`: it reports for how long it has lost nothing, and may restart
- * from a snapshot. A durable one is never restarted.
+ * Makes the simulated server behave like Redis, for `restart-world.ts`: it has just started, counts its
+ * evictions, and keeps one snapshot. An incident can also watch its stamps, and forge its metadata record.
  */
-import { memory, type MemoryBackend } from "../../src/backends/memory.js";
 import { BackendError } from "../../src/core/errors/errors.js";
-import type { LockRecord } from "../../src/core/protocol/lock-record.js";
 import { parseMetadata } from "../../src/core/protocol/metadata-format.js";
 import type { Stamp } from "../../src/core/protocol/stamp.js";
 import type { Backend } from "../../src/core/store/backend.js";
 import type { Records, Store } from "../../src/core/store/store.js";
 import type { VirtualTime } from "../../src/testing/index.js";
-import { ANY_DEPLOYMENT } from "../unit/core/locker/stage.js";
-
-interface Snapshot {
-  readonly records: ReadonlyMap<string, LockRecord>;
-  readonly metadata: string | undefined;
-}
+import type { Snapshot } from "./stale-reads.js";
+import { createVirtualServer, type VirtualServer } from "./virtual-server.js";
 
 export class RestartingServer {
   readonly backend: Backend;
   /** Writes of a stamp fail. */
   losesStamps = false;
   onStamp: (stamp: Stamp) => void = () => undefined;
-  readonly #memory: MemoryBackend;
+  readonly #server: VirtualServer;
   /** Bypasses the network. */
   readonly #direct: Store<unknown>;
-  readonly #time: VirtualTime;
-  /** Undefined after a flush. */
-  #startedAtMs: number | undefined;
   #evictions = 0;
-  #snapshot: Snapshot | undefined;
+  #snapshot: Snapshot;
 
   constructor(name: string, time: VirtualTime, { durable }: { readonly durable: boolean }) {
-    this.#time = time;
-    this.#startedAtMs = time.trueMs();
-    let incarnations = 0;
-    this.#memory = memory({
-      name,
-      clock: time.backendClock(),
-      newIncarnation: () => `${name}-${++incarnations}`,
-    });
-    this.#direct = this.#memory.open(ANY_DEPLOYMENT);
+    this.#server = createVirtualServer(time, { name, durable });
+    // A simulated server has otherwise been up for a long time.
+    this.restart();
 
-    const capabilities = { ...this.#memory.capabilities, durable, inProcess: false, acquireRoundTrips: 1 };
-    this.backend = {
-      ...this.#memory,
-      capabilities,
-      open: (deployment) => this.#reporting(this.#memory.open(deployment)),
-    };
+    const { backend, deployment: own } = this.#server;
+    this.#snapshot = this.#server.backUp(own);
+    this.#direct = backend.open(own);
+    this.backend = { ...backend, open: (deployment) => this.#reporting(backend.open(deployment)) };
   }
 
   /** Loses all data. */
   restart(): void {
-    this.#memory.restart("lost");
+    this.#server.restart("lost");
     this.#evictions = 0;
-    this.#startedAtMs = this.#time.trueMs();
   }
 
   flush(): void {
-    this.restart();
-    this.#startedAtMs = undefined;
+    this.#server.flush();
+    this.#evictions = 0;
   }
 
   /** Replaces the snapshot. */
   async save(): Promise<true> {
-    const { metadata } = await this.#direct.read([], { mayLockForMs: undefined });
-    this.#snapshot = { records: new Map(this.#records), metadata: metadata?.value };
+    this.#snapshot = this.#server.backUp(this.#server.deployment);
     return true;
   }
 
@@ -89,16 +70,14 @@ export class RestartingServer {
     await this.restartFromSnapshot();
     if (isDetectable) return;
 
-    const { origin: theirs } = await other.#direct.read([], { mayLockForMs: undefined });
+    const theirs = other.#server.origin();
     const { metadata, origin } = await this.#direct.read([], { mayLockForMs: undefined });
     await this.#direct.swapMetadata(metadata?.value.replace(theirs, origin) ?? "", metadata?.version, origin);
   }
 
   async restartFromSnapshot(): Promise<void> {
-    const { records = [], metadata } = this.#snapshot ?? {};
-    this.restart();
-    for (const [key, record] of records) this.#records.set(key, record);
-    if (metadata !== undefined) await this.#direct.swapMetadata(metadata, undefined, "");
+    await this.#server.restore(this.#server.deployment, this.#snapshot, "restart");
+    this.#evictions = 0;
   }
 
   /** Writes the record of a restart as version 0.1.0 does, which copies the fields that it doesn't know. */
@@ -120,21 +99,14 @@ export class RestartingServer {
   /** Evicts the record of a lock, or one of another application's keys. */
   evict(key?: string): void {
     this.#evictions++;
-    if (key !== undefined) this.#records.delete(key);
-  }
-
-  get #records(): Map<string, LockRecord> {
-    return this.#memory.client as Map<string, LockRecord>;
+    if (key !== undefined) this.#server.evict(key);
   }
 
   /** The fast path of the memory adapter wouldn't notice an eviction. */
   #reporting(store: Store<unknown>): Store<unknown> {
     const completed = (read: Records<unknown>): Records<unknown> => ({
       ...read,
-      intactMs:
-        this.#startedAtMs === undefined || this.#evictions > 0
-          ? undefined
-          : this.#time.trueMs() - this.#startedAtMs,
+      intactMs: this.#evictions > 0 ? undefined : read.intactMs,
       losses: this.#evictions,
       hasEvicted: this.#evictions > 0,
     });
