@@ -10,7 +10,8 @@ import { describeWithServer } from "../../tools/servers/needs.js";
 import { startTcpProxy } from "../../tools/servers/tcp-proxy.js";
 
 const [RACED, FROZEN] = [1, 2];
-const COUNTER = `(async (key, { signal }, work) =>
+/** Stands in for `withLock`, whose lease has a signal even if the caller passes none. */
+const COUNTER = `(async (key, { signal = new AbortController().signal }, work) =>
   work({ key, signal, token: (await pool.query("SELECT txid_current() AS n")).rows[0].n }))(`;
 const NO_GUARD = "{ createTable() {}, query: (lease, ...statement) => pool.query(...statement) }";
 
@@ -53,7 +54,7 @@ await describeWithServer("postgres", "the example service", () => {
         customers.changePlan(id);
         const held = customers.holdReply(id);
         const firstWebhook = slow.notify(id);
-        const sendReply = await held;
+        const sendReply = await unlessAnswered(held, firstWebhook, slow);
         customers.changePlan(id);
         return { firstWebhook, sendReply };
       }
@@ -70,7 +71,7 @@ await describeWithServer("postgres", "the example service", () => {
       const frozen = await changeTwice(FROZEN);
       const isWriting = proxy.cutAtRequest(0, "to-server");
       frozen.sendReply();
-      await isWriting;
+      await unlessAnswered(isWriting, frozen.firstWebhook, slow);
       slow.signal("SIGSTOP");
       await redeliver(fast, FROZEN);
       proxy.heal();
@@ -81,6 +82,14 @@ await describeWithServer("postgres", "the example service", () => {
     },
   );
 });
+
+/** A sync that fails early never reaches the step, and the test would wait for that step forever. */
+function unlessAnswered<T>(step: Promise<T>, webhook: Promise<string>, replica: Replica): Promise<T> {
+  const answered = webhook.then((answer) => {
+    throw new Error(`the webhook got "${answer}" too early. The log:\n${replica.log.join("\n")}`);
+  });
+  return Promise.race([step, answered]);
+}
 
 /** As the provider does, until a webhook succeeds. */
 async function redeliver(replica: Replica, id: number): Promise<void> {
