@@ -174,17 +174,6 @@ await describeWithServer("postgres", "checkPostgresToken", () => {
     expect(await markOf("extended")).toBe(1);
   });
 
-  test.each(["", "a b", 'a"b', "a.b.c", "1a", "a;b", "a".repeat(64), "a.", 5])(
-    "refuses the table name %j",
-    async (table) => {
-      const options = { table: table as string };
-      await expect(checkPostgresToken(pool, { key: "k", token: 1 }, options)).rejects.toMatchObject({
-        code: "INVALID_OPTION",
-      });
-      expect(() => postgresMarksSchema(options)).toThrow(/\{ table \}\) must be a name/);
-    },
-  );
-
   test("errors of the database are passed on unchanged", async () => {
     const client = await connect();
     await client.query("BEGIN READ ONLY");
@@ -327,12 +316,4 @@ await describeWithServer("postgres", "checkPostgresToken", () => {
       )
       .toBe("Lock");
   }
-});
-
-const MISTAKES: Readonly<Record<string, () => unknown>> = {
-  "a misspelt table": () => postgresMarksSchema({ tabel: "locks.marks" } as object),
-  "a missing lease": () => checkPostgresToken({ query: async () => undefined }, undefined as never),
-};
-test.each(Object.entries(MISTAKES))("%s is refused, not passed over", async (_, call) => {
-  await expect((async () => call())()).rejects.toMatchObject({ code: "INVALID_OPTION" });
 });

@@ -1,4 +1,3 @@
-import { inspect } from "node:util";
 import { Cluster, Redis } from "ioredis";
 import { Redis as Ioredis5 } from "ioredis-5";
 import { Redis as Ioredis54 } from "ioredis-5.4";
@@ -7,7 +6,6 @@ import { createClient as createClient5 } from "redis-5";
 import { afterAll, beforeAll, describe, expect, onTestFinished } from "vitest";
 import { StaleTokenError } from "../../../src/core/errors/errors.js";
 import { redisGuard, redisMarkKey, type LeaseLike, type RedisGuardClient } from "../../../src/guard/redis.js";
-import { loseLease } from "../../../src/testing/index.js";
 import { figure, test } from "../../tools/kit.js";
 import { describeWithServer, describeWithServers } from "../../tools/servers/needs.js";
 import {
@@ -17,10 +15,10 @@ import {
   type RunningRedis,
 } from "../../tools/servers/redis-server.js";
 import { startTcpProxy } from "../../tools/servers/tcp-proxy.js";
-import { expectEndedLeaseRefused, watchedLocker } from "./ended-lease.js";
 import { expectEveryKeyGuarded } from "./every-key.js";
 import { testLostReply } from "./lost-reply.js";
-import { HOLDER_COUNT, ODD_KEYS, planOf, runHolders, type Resource, type Write } from "./holders.js";
+import { HOLDER_COUNT, planOf, runHolders, type Resource, type Write } from "./holders.js";
+import { testRedisGuard } from "./redis.cases.js";
 
 /** SET with a log of the writes, in one script. */
 const WRITE = "redis.call('SET', KEYS[1], ARGV[1]) return redis.call('RPUSH', KEYS[2], ARGV[1])";
@@ -57,24 +55,8 @@ await describeWithServers(["redis-7", "redis-6", "valkey-8"], "guards in Redis",
     await server?.stop();
   });
 
-  test("every method refuses a lease that has ended", async () => {
-    const kv = redisGuard(client);
-    await expectEndedLeaseRefused((lease) => kv.get(lease, "ended"));
-    await expectEndedLeaseRefused((lease) => kv.fenceReads(lease));
-    await expectEndedLeaseRefused((lease) => kv.set(lease, "ended", 1));
-    await expectEndedLeaseRefused((lease) => kv.eval(lease, "return 1"));
-  });
-
-  test("a lease that ends between the two requests of a write leaves nothing in Redis", async () => {
-    const lease = await watchedLocker().locker.acquire("halfway");
-    const losing = {
-      evalsha: () => Promise.reject(new Error("NOSCRIPT")),
-      eval: (lua: string, keys: number, ...args: string[]) =>
-        client.eval(lua, keys, ...args).finally(() => loseLease(lease)),
-    };
-    await expect(redisGuard(losing).set(lease, "halfway", 1)).rejects.toMatchObject({ code: "ROLLED_BACK" });
-    expect(await client.keys("*halfway*")).toEqual([]);
-  });
+  // `npm test` runs these on Redis 7.
+  if (name !== "redis-7") testRedisGuard(name, () => server);
 
   /** `pause` runs between the two steps of a guard that is not atomic. */
   type Guarded = (
@@ -117,14 +99,6 @@ await describeWithServers(["redis-7", "redis-6", "valkey-8"], "guards in Redis",
     expect(verdict.violations, `seed ${plan.seed}`).toEqual([]);
     expect(verdict.refused).toBeGreaterThan(50);
   }, 900_000);
-
-  const stale = async (lease: LeaseLike): Promise<unknown> =>
-    redisGuard(client)
-      .set(lease, "data", "stale")
-      .then(
-        () => undefined,
-        (error: unknown) => error,
-      );
 
   describe.each(Object.entries(CLIENTS))("with %s", (key, connect) => {
     testLostReply(async () => {
@@ -214,42 +188,6 @@ await describeWithServers(["redis-7", "redis-6", "valkey-8"], "guards in Redis",
     expect(await client.get("app:data")).toBe("new");
   });
 
-  test("refuses a stale token without changing the value, and accepts an equal one", async () => {
-    await redisGuard(client).set({ key: "k", token: 34 }, "data", "b");
-    const error = await stale({ key: "k", token: 33 });
-    expect(error).toBeInstanceOf(StaleTokenError);
-    expect(error).toMatchObject({ key: "k", token: 33, highest: 34 });
-    expect(await client.get("data")).toBe("b");
-    await redisGuard(client).set({ key: "k", token: 34 }, "data", Buffer.from([0, 255]), {
-      expireMs: 5000,
-    });
-    expect(await client.getBuffer("data")).toEqual(Buffer.from([0, 255]));
-    expect(await client.pttl("data")).toBeGreaterThan(4000);
-    await redisGuard(client).set({ key: "k", token: 35 }, "data", 5);
-    expect(await client.get("data")).toBe("5");
-    expect(await client.pttl("data")).toBe(-1);
-  });
-
-  test("keeps a mark forever, or for retentionMs after the last call", async () => {
-    await redisGuard(client).set({ key: "lives", token: 1 }, "data", "v");
-    expect(await client.pttl(redisMarkKey("lives"))).toBe(-1);
-    await redisGuard(client, { retentionMs: 5_000 }).set({ key: "lives", token: 1 }, "data", "v");
-    expect(await client.pttl(redisMarkKey("lives"))).toBeLessThanOrEqual(5_000);
-    await redisGuard(client, { retentionMs: 5_000 }).get({ key: "read", token: 1 }, "data");
-    expect(await client.pttl(redisMarkKey("read"))).toBeLessThanOrEqual(5_000);
-    await redisGuard(client, { retentionMs: 60_000 }).fenceReads({ key: "lives", token: 2 });
-    expect(await client.pttl(redisMarkKey("lives"))).toBeLessThanOrEqual(60_000);
-    expect(await client.get(redisMarkKey("lives"))).toBe("2");
-    await redisGuard(client).get({ key: "lives", token: 2 }, "data");
-    expect(await client.pttl(redisMarkKey("lives"))).toBe(-1);
-  });
-
-  test("a write leaves nothing but its mark behind, even if it is rejected", async () => {
-    await redisGuard(client).set({ key: "tidy", token: 34 }, "data", "v");
-    await stale({ key: "tidy", token: 33 });
-    expect(await client.keys("*tidy*")).toEqual([redisMarkKey("tidy")]);
-  });
-
   /** Runs `between` after a write has stored its nonce. */
   function interrupted(between: () => Promise<unknown>): RedisGuardClient {
     return {
@@ -281,21 +219,6 @@ await describeWithServers(["redis-7", "redis-6", "valkey-8"], "guards in Redis",
     await expect(write()).rejects.toMatchObject({ name: "ReplyError" });
   });
 
-  test("a read, and a write that was never sent, are known to have written nothing", async () => {
-    const closed = client.duplicate();
-    await closed.quit();
-    const lease = { key: "unsent", token: 1 };
-    const rolledBack = { code: "ROLLED_BACK", key: "unsent" };
-    await expect(redisGuard(closed).get(lease, "data")).rejects.toMatchObject(rolledBack);
-    await expect(redisGuard(closed).set(lease, "data", "v")).rejects.toMatchObject(rolledBack);
-  });
-
-  test("a later write removes the nonce of one that never arrived", async () => {
-    await client.zadd(`${redisMarkKey("littered")}:nonces`, Date.now() - 2 * 86_400_000, "old");
-    await redisGuard(client).set({ key: "littered", token: 1 }, "data", "v");
-    expect(await client.keys("*littered*")).toEqual([redisMarkKey("littered")]);
-  });
-
   test("nothing passes through a client that only queues the script, or returns its error", async ({
     after,
   }) => {
@@ -314,53 +237,6 @@ await describeWithServers(["redis-7", "redis-6", "valkey-8"], "guards in Redis",
     }
   });
 
-  test("a guarded script gets its own KEYS and ARGV, and its result is returned", async () => {
-    const echo = "return {#KEYS, #ARGV, KEYS[1] or '', KEYS[#KEYS] or '', ARGV[#ARGV] or ''}";
-    const lease = { key: "echo", token: 1 };
-    expect(await redisGuard(client).eval(lease, echo)).toEqual([0, 0, "", "", ""]);
-    const many = Array.from({ length: 9000 }, (_, i) => `a${i}`);
-    expect(await redisGuard(client).eval(lease, echo, { keys: ["x", "y"], args: many })).toEqual([
-      2,
-      9000,
-      "x",
-      "y",
-      "a8999",
-    ]);
-    expect(await redisGuard(client).eval(lease, "return nil")).toBe(null);
-    await expect(redisGuard(client).eval(lease, "return redis.error_reply('MINE no')")).rejects.toThrow(
-      "MINE no",
-    );
-    await expect(redisGuard(client).eval(lease, "\n\nerror('here')")).rejects.toThrow(/user_script:3: here/);
-    // Script flags came with Redis 7.
-    if (name !== "redis-6")
-      expect(await redisGuard(client).eval(lease, "#!lua flags=allow-oom\nreturn 7")).toBe(7);
-  });
-
-  test("a server's error doesn't show the script's arguments", async () => {
-    const failing = "return {err = 'MINE no'}";
-    const shown = await redisGuard(client)
-      .eval({ key: "secret", token: 1 }, failing, { args: ["s3cret"] })
-      .catch(inspect);
-    expect(shown).toContain("MINE no");
-    expect(shown).not.toContain("s3cret");
-  });
-
-  test("a stale script does not run at all", async () => {
-    const count = "return redis.call('INCR', KEYS[1])";
-    expect(await redisGuard(client).eval({ key: "runs", token: 34 }, count, { keys: ["count"] })).toBe(1);
-    await expect(
-      redisGuard(client).eval({ key: "runs", token: 33 }, count, { keys: ["count"] }),
-    ).rejects.toThrow(StaleTokenError);
-    expect(await client.get("count")).toBe("1");
-  });
-
-  test("works after the script cache of the server was flushed", async () => {
-    await redisGuard(client).set({ key: "flush", token: 1 }, "data", "1");
-    await client.script("FLUSH");
-    await redisGuard(client).set({ key: "flush", token: 1 }, "data", "2");
-    expect(await client.get("data")).toBe("2");
-  });
-
   test("a client that dies before the answer leaves both mark and write, or neither", async () => {
     for (let i = 1; i <= 20; i++) {
       const own = new Redis({ host: "127.0.0.1", port: server.port, retryStrategy: () => null });
@@ -372,69 +248,6 @@ await describeWithServers(["redis-7", "redis-6", "valkey-8"], "guards in Redis",
       await write.catch(() => undefined);
       expect(await client.get("dying")).toBe(await client.get(redisMarkKey("dies")));
     }
-  });
-
-  test("all keys are stored exactly", async () => {
-    for (const [i, key] of ODD_KEYS.entries()) {
-      await redisGuard(client).set({ key, token: 1000 - i }, `data of ${key}`, key);
-    }
-    for (const [i, key] of ODD_KEYS.entries()) {
-      expect(await client.get(`data of ${key}`)).toBe(key);
-      expect(await client.get(redisMarkKey(key))).toBe(String(1000 - i));
-      expect(await stale({ key, token: 999 - i })).toMatchObject({ code: "STALE_TOKEN", key });
-    }
-    expect(new Set(ODD_KEYS.map(redisMarkKey)).size).toBe(ODD_KEYS.length);
-    expect(await stale({ key: "x".repeat(513), token: 1 })).toMatchObject({ code: "INVALID_KEY" });
-  });
-
-  test("tokens up to 2^63 - 1 are exact and compared as numbers", async () => {
-    for (const token of [9, 10, 99, 100, 1e15, 1e15 + 1, 2 ** 53 - 3, 2 ** 53 - 2]) {
-      await redisGuard(client).set({ key: "large", token }, "data", "v");
-      expect(await stale({ key: "large", token: token - 1 })).toMatchObject({
-        code: "STALE_TOKEN",
-        highest: token,
-      });
-    }
-    for (const token of [-1, 2 ** 53, 1.5, "9007199254740993"]) {
-      expect(await stale({ key: "large", token: token as number })).toMatchObject({
-        code: "INVALID_OPTION",
-      });
-    }
-  });
-
-  test("a malformed mark is refused with its own error", async () => {
-    await client.set(redisMarkKey("broken"), "34abc");
-    expect(await stale({ key: "broken", token: 35 })).toMatchObject({ code: "MARK_CORRUPT" });
-    await client.del(redisMarkKey("broken"));
-    await client.lpush(redisMarkKey("broken"), "34");
-    expect(String(await stale({ key: "broken", token: 35 }))).toContain("WRONGTYPE");
-  });
-
-  test("invalid options are refused", async () => {
-    const lease = { key: "k", token: 99 };
-    const kv = redisGuard(client);
-    const calls: [() => unknown, RegExp][] = [
-      [() => kv.set(lease, "refused", "v", { expireMs: 0 }), /expireMs/],
-      [() => kv.set(lease, "refused", "v", { expiresMs: 5 } as never), /unknown option "expiresMs"/],
-      // The value would never expire.
-      [() => kv.set(lease, "refused", "v", 5_000 as never), /options must be an object/],
-      [() => kv.set(lease, "refused", undefined as never), /value/],
-      [() => kv.set({ tokens: new Map([["k", 99]]) } as never, "refused", "v"), /in one eval/],
-      [() => kv.get(lease, undefined as never), /key/],
-      [() => kv.eval(lease, "return 1", { arguments: [] } as never), /unknown option "arguments"/],
-      [() => kv.eval(lease, "return 1", { keys: "refused" } as never), /keys.*an array/],
-      [() => kv.eval(lease, 5 as never), /text of a script/],
-      [() => redisGuard(server.url as never), /an ioredis client/],
-      [() => redisGuard(createClient().legacy() as never), /returns promises/],
-      [() => redisGuard(client, { retentionMs: 0 }), /retentionMs/],
-      [() => redisGuard(client, { retentionMs: Infinity }), /retentionMs/],
-    ];
-    for (const [call, words] of calls)
-      await expect(async () => call()).rejects.toMatchObject({
-        code: "INVALID_OPTION",
-        message: expect.stringMatching(words),
-      });
-    expect(await client.get("refused")).toBe(null);
   });
 });
 

@@ -1,7 +1,9 @@
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { readMysqlSql } from "../../../src/guard/mysql-sql.js";
 import { readPostgresSql } from "../../../src/guard/postgres-sql.js";
 import type { Sql } from "../../../src/guard/statement-list.js";
+import { fc } from "../../tools/fast-check.js";
+import { textsOf } from "./generators.js";
 
 const keywords = ({ statements }: Sql): string =>
   statements.flatMap((each) => /^\w+/.exec(each)?.[0] ?? []).join(" ");
@@ -86,3 +88,80 @@ test.each(["/*", "/* */", "/*!", "-- a\n", " ", ";", "$a", "\\", "\\'", "E''\n",
       expect(read(`${part.repeat(300_000)}; SELECT 1`).refusal).toBe(undefined);
   },
 );
+
+const doubled = (quote: string) => (text: string) => quote + text.replaceAll(quote, quote + quote) + quote;
+const escaped = (quote: string) => (text: string) =>
+  quote + text.replaceAll("\\", "\\\\").replaceAll(quote, `\\${quote}`) + quote;
+const lineComment = (opener: string) => (text: string) => `${opener}${text.replaceAll("\n", " ")}\n`;
+const blockComment = (text: string) => `/* ${text.replaceAll("*", "")} */`;
+
+type Wrap = (text: string) => string;
+
+/** How to quote any text and comment it out. `otherQuotes` are for a session that has changed its settings. */
+const DIALECTS = [
+  {
+    name: "PostgreSQL",
+    read: readPostgresSql,
+    quotes: [doubled("'"), doubled('"'), (text) => `E${escaped("'")(text)}`, (text) => `$tag$${text}$tag$`],
+    comments: [lineComment("--"), blockComment, (text) => `/* ${blockComment(text)}; END */`],
+    otherQuotes: [[escaped("'"), doubled('"')]],
+  },
+  {
+    name: "MySQL",
+    read: readMysqlSql,
+    quotes: [escaped("'"), escaped('"'), doubled("`")],
+    comments: [
+      lineComment("-- "),
+      lineComment("#"),
+      blockComment,
+      (text) => blockComment(text).replace(" ", " /* "),
+    ],
+    otherQuotes: [
+      [doubled("'"), doubled('"')],
+      [escaped("'"), doubled('"')],
+    ],
+  },
+] satisfies { name: string; read: unknown; quotes: Wrap[]; comments: Wrap[]; otherQuotes: Wrap[][] }[];
+
+/** Lists of statements, whose strings and comments are full of what would matter outside them. */
+function listsOf(quotes: readonly Wrap[], comments: readonly Wrap[]) {
+  const contents = textsOf("'", '"', "`", "\\", ";", "; COMMIT", "--", "#", "/*", "*/", "$$", "\n", " ");
+  const wrapped = (wraps: readonly Wrap[]) =>
+    fc.tuple(fc.constantFrom(...wraps), contents).map(([wrap, text]) => wrap(text));
+  const statement = fc.record({
+    before: fc.oneof(fc.constantFrom("", " ", "\r\n"), wrapped(comments)),
+    keyword: fc.constantFrom("SELECT", "insert", "SHOW", "EXPLAIN", "COMMIT", "rollback"),
+    operands: fc.array(fc.oneof(wrapped(quotes), wrapped(comments)), { maxLength: 3 }),
+  });
+  return fc
+    .tuple(fc.array(statement, { minLength: 1, maxLength: 4 }), fc.constantFrom("", ";", ";\n"))
+    .map(([statements, end]) => ({
+      text:
+        statements.map((each) => `${each.before}${each.keyword} ${each.operands.join(", ")}`).join(";") + end,
+      expected: statements.map(({ keyword }) => keyword).join(" "),
+      ends: statements.some(({ keyword }) => keyword === "COMMIT" || keyword === "rollback"),
+    }));
+}
+
+describe.each(DIALECTS)("for any list of statements in $name", ({ read, quotes, comments, otherQuotes }) => {
+  test("each statement is found, and the list is refused if and only if one would end the transaction", () => {
+    fc.assert(
+      fc.property(listsOf(quotes, comments), ({ text, expected, ends }) => {
+        const sql = read(text);
+        expect([keywords(sql), sql.refusal !== undefined]).toEqual([expected, ends]);
+      }),
+      { numRuns: 500 },
+    );
+  });
+
+  test("no end of the transaction goes unnoticed under another rule for backslashes", () => {
+    const lists = fc.oneof(...otherQuotes.map((each) => listsOf(each, comments)));
+    fc.assert(
+      fc.property(lists, ({ text, ends }) => {
+        fc.pre(ends);
+        expect(verdictOf(read(text))).not.toBe("harmless");
+      }),
+      { numRuns: 500 },
+    );
+  });
+});

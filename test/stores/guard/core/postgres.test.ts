@@ -1,10 +1,12 @@
 import { execFileSync } from "node:child_process";
 import pg from "pg";
-import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { postgresGuard } from "../../../../src/guard/postgres.js";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { checkPostgresToken, postgresGuard, postgresMarksSchema } from "../../../../src/guard/postgres.js";
 import { describeWithServer } from "../../../tools/servers/needs.js";
 import type { RunningServer } from "../../../tools/servers/running-server.js";
 import { startPostgres } from "../../../tools/servers/start-sql.js";
+import { loseLease } from "../../../../src/testing/index.js";
+import { watchedLocker } from "../ended-lease.js";
 import { postgresDriver, testGuardedTransaction } from "../transaction.cases.js";
 
 /** A program that exits once no guarded transaction is open. */
@@ -74,5 +76,53 @@ await describeWithServer("postgres", "postgresGuard", () => {
     await expect(run()).rejects.toMatchObject({ code: "ROLLED_BACK" });
     expect(await run()).toBe("committed");
     await pool.end();
+  });
+
+  describe("checkPostgresToken", () => {
+    const options = { table: "public.checked_marks" };
+    let client: pg.Client;
+    beforeAll(async () => {
+      client = new pg.Client(server.url);
+      await client.connect();
+      await client.query(
+        `${postgresMarksSchema(options)} CREATE TABLE checked_writes (key text, token bigint)`,
+      );
+    });
+    afterAll(() => client?.end());
+
+    /** Writes and commits even if the check fails, and resolves to the check's error. */
+    async function writeRegardless(lease: { key: string; token: number }): Promise<unknown> {
+      await client.query("BEGIN");
+      await client.query("INSERT INTO checked_writes VALUES ($1, $2)", [lease.key, lease.token]);
+      const error = await checkPostgresToken(client, lease, options).catch((thrown: unknown) => thrown);
+      await client.query("COMMIT");
+      return error;
+    }
+
+    async function writesOf(key: string): Promise<number[]> {
+      const { rows } = await client.query("SELECT token FROM checked_writes WHERE key = $1", [key]);
+      return rows.map(({ token }) => Number(token));
+    }
+
+    test("a stale holder commits nothing, even if it ignores the error, and an equal token passes", async () => {
+      const key = "stale";
+      await writeRegardless({ key, token: 34 });
+      expect(await writeRegardless({ key, token: 33 })).toMatchObject({ code: "STALE_TOKEN", highest: 34 });
+      expect(await writeRegardless({ key, token: 34 })).toBeUndefined();
+      expect(await writesOf(key)).toEqual([34, 34]);
+    });
+
+    test("a lease that has ended commits nothing, even if its holder ignores the error", async () => {
+      const lease = await watchedLocker().locker.acquire("ended");
+      await loseLease(lease);
+      expect(await writeRegardless(lease)).toMatchObject({ code: "ROLLED_BACK" });
+      expect(await writesOf(lease.key)).toEqual([]);
+    });
+
+    test("outside a transaction, it fails and raises no mark", async () => {
+      const outcome = checkPostgresToken(client, { key: "outside", token: 34 }, options);
+      await expect(outcome).rejects.toMatchObject({ code: "NO_TRANSACTION" });
+      expect(await writeRegardless({ key: "outside", token: 33 })).toBeUndefined();
+    });
   });
 });
