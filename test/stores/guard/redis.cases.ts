@@ -124,8 +124,14 @@ export function testRedisGuard(name: string, serverOf: () => RunningRedis): void
     await expect(redisGuard(closed).set(lease, "data", "v")).rejects.toMatchObject(rolledBack);
   });
 
+  test("a lock key's mark doesn't get in the way of another lock key's nonces", async () => {
+    for (const key of ["{wallet}:7:nonces", "{wallet}:7"])
+      await redisGuard(client).set({ key, token: 1 }, "data", key);
+    expect(await client.get("data")).toBe("{wallet}:7");
+  });
+
   test("a later write removes the nonce of one that never arrived", async () => {
-    await client.zadd(`${redisMarkKey("littered")}:nonces`, Date.now() - 2 * 86_400_000, "old");
+    await client.zadd("{littered}:nonces:quorum-lock-mark:littered", Date.now() - 2 * 86_400_000, "old");
     await redisGuard(client).set({ key: "littered", token: 1 }, "data", "v");
     expect(await client.keys("*littered*")).toEqual([redisMarkKey("littered")]);
   });
