@@ -1,7 +1,9 @@
 /** The configuration samples in the docs are valid. */
-import { readFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
+import { readEnvironment } from "../../src/config/environment.js";
+import { checkUnknownVariables } from "../../src/config/unknown-variables.js";
 import { docsPages, root } from "./package/installed.js";
 import { described, read } from "../unit/config/sources.js";
 
@@ -28,4 +30,29 @@ test("the servers in variables", () => {
   for (const QUORUM_LOCK_BACKENDS of new Set(values)) {
     expect(read({ env: { QUORUM_LOCK_BACKENDS } }).backends.length, QUORUM_LOCK_BACKENDS).toBeGreaterThan(0);
   }
+});
+
+/** Whether a locker would refuse this variable, or ignore it with a warning. */
+function isUnknown(name: string): boolean {
+  const source = readEnvironment({ [name]: "1" });
+  try {
+    return checkUnknownVariables([source]).length > 0;
+  } catch {
+    // The refusal is the answer.
+    return true;
+  }
+}
+
+test("every variable that a page or an example names is a setting", () => {
+  const examples = readdirSync(join(root, "examples"), { recursive: true, encoding: "utf8" })
+    .filter((file) => /\.(ts|mjs|yaml)$/.test(file))
+    .map((file) => `examples/${file}`);
+  const files = ["README.md", "SKILL.md", "CONTRIBUTING.md", "test/README.md", ...docsPages(), ...examples];
+  const unknown = files.flatMap((file) =>
+    (textOf(file).match(/\bQUORUM_LOCK_\w+/g) ?? []).filter(isUnknown).map((name) => `${file}: ${name}`),
+  );
+
+  // The reference names this one to say that it is refused.
+  expect(unknown).toEqual(["docs/reference/configuration.md: QUORUM_LOCK_PREFIX"]);
+  expect(["QUORUM_LOCK_TTL", "QUORUM_LOCK_TLL"].filter(isUnknown)).toEqual(["QUORUM_LOCK_TLL"]);
 });

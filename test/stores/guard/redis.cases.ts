@@ -86,24 +86,31 @@ export function testRedisGuard(name: string, serverOf: () => RunningRedis): void
     expect(error).toMatchObject({ key: "k", token: 33, highest: 34 });
     expect(await client.get("data")).toBe("b");
     await redisGuard(client).set({ key: "k", token: 34 }, "data", Buffer.from([0, 255]), {
-      expireMs: 5000,
+      expireMs: 600_000,
     });
     expect(await client.getBuffer("data")).toEqual(Buffer.from([0, 255]));
-    expect(await client.pttl("data")).toBeGreaterThan(4000);
+    expect(await client.pttl("data")).toBeGreaterThan(300_000);
     await redisGuard(client).set({ key: "k", token: 35 }, "data", 5);
     expect(await client.get("data")).toBe("5");
     expect(await client.pttl("data")).toBe(-1);
   });
 
+  async function expectRetained(key: string, retentionMs: number): Promise<void> {
+    // This is -1 for a mark that never expires.
+    const remainingMs = await client.pttl(redisMarkKey(key));
+    expect(remainingMs).toBeGreaterThan(retentionMs / 2);
+    expect(remainingMs).toBeLessThanOrEqual(retentionMs);
+  }
+
   test("keeps a mark forever, or for retentionMs after the last call", async () => {
     await redisGuard(client).set({ key: "lives", token: 1 }, "data", "v");
     expect(await client.pttl(redisMarkKey("lives"))).toBe(-1);
-    await redisGuard(client, { retentionMs: 5_000 }).set({ key: "lives", token: 1 }, "data", "v");
-    expect(await client.pttl(redisMarkKey("lives"))).toBeLessThanOrEqual(5_000);
-    await redisGuard(client, { retentionMs: 5_000 }).get({ key: "read", token: 1 }, "data");
-    expect(await client.pttl(redisMarkKey("read"))).toBeLessThanOrEqual(5_000);
-    await redisGuard(client, { retentionMs: 60_000 }).fenceReads({ key: "lives", token: 2 });
-    expect(await client.pttl(redisMarkKey("lives"))).toBeLessThanOrEqual(60_000);
+    await redisGuard(client, { retentionMs: 600_000 }).set({ key: "lives", token: 1 }, "data", "v");
+    await expectRetained("lives", 600_000);
+    await redisGuard(client, { retentionMs: 600_000 }).get({ key: "read", token: 1 }, "data");
+    await expectRetained("read", 600_000);
+    await redisGuard(client, { retentionMs: 6_000_000 }).fenceReads({ key: "lives", token: 2 });
+    await expectRetained("lives", 6_000_000);
     expect(await client.get(redisMarkKey("lives"))).toBe("2");
     await redisGuard(client).get({ key: "lives", token: 2 }, "data");
     expect(await client.pttl(redisMarkKey("lives"))).toBe(-1);

@@ -429,7 +429,7 @@ export function testSqlGuard<Client extends Connection>(db: SqlGuard<Client>) {
     expect(MAX_KEY_BYTES).toBe(LIMITS.maxKeyBytes);
   });
 
-  test("tokens up to 2^63 - 1 are exact, and other values are refused", async () => {
+  test("tokens up to 2^53 - 2 are exact, and other values are refused", async () => {
     const client = await db.connect();
     await inTransaction({ key: "large", token: 0 }, client);
     for (const token of [1e15, 1e15 + 1, 2 ** 53 - 3, 2 ** 53 - 2]) {

@@ -1,4 +1,4 @@
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import type { Logger } from "../../../../../src/index.js";
 import type { LockerEventName } from "../../../../../src/core/locker/report/events.js";
 import { secretOf } from "../../../../../src/core/protocol/owner.js";
@@ -314,9 +314,16 @@ describe("the logger", () => {
   });
 
   test("is off by default", async () => {
+    const outputs = [
+      ...(["debug", "info", "log", "warn", "error"] as const).map((method) => vi.spyOn(console, method)),
+      ...[process.stdout, process.stderr].map((stream) => vi.spyOn(stream, "write")),
+    ];
+    onTestFinished(() => outputs.forEach((output) => output.mockRestore()));
+
     const stage = createStage();
     const { locker } = stage.client();
     await stage.wait(locker.acquire("key"));
+    expect(outputs.flatMap<unknown>(({ mock }) => mock.calls)).toEqual([]);
   });
 });
 
