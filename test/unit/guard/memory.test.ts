@@ -7,7 +7,7 @@ import { outcomeOf } from "./generators.js";
 
 test("a lease passes unless it has ended or a higher token has passed, and a rejection raises no mark", () => {
   const leases = fc.record({
-    tokens: fc.map(fc.constantFrom("a", "b", "c"), fc.nat(5), { minKeys: 1, maxKeys: 3 }),
+    tokens: fc.map(fc.constantFrom<string>("a", "b", "c"), fc.nat(5), { minKeys: 1, maxKeys: 3 }),
     remainingMs: fc.constantFrom(0, 1, 1),
   });
   fc.assert(

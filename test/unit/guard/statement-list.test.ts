@@ -74,6 +74,7 @@ test.each([
   ["DO /*! 2 */*3; COMMIT", "doubtful"],
   ["IF 1 THEN DO 1; a: LOOP COMMIT; END LOOP; END IF", "doubtful"],
   ["SET autocommit = 1", "doubtful"],
+  [String.raw`SELECT 'a\'', "b\"; COMMIT; -- "`, "doubtful"],
   ["/*!80000 */ /*!90000 SELECT */ /*!80000 COMMIT */", "doubtful"],
   [String.raw`DO 'a\''; SET sql_mode = 'NO_BACKSLASH_ESCAPES'; DO 'b\'; COMMIT; -- '`, "doubtful"],
 ])("in MySQL, %j is %s", (sql, expected) => {

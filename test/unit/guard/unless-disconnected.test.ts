@@ -28,8 +28,8 @@ test.for([
 
 test.for([
   ["redirects its calls", {}, "replied"],
-  ["resends its calls", { retryStrategy: () => 1, autoResendUnfulfilledCommands: true }, "replied"],
-  ["drops its calls", { retryStrategy: () => 1 }, "NoReplyError"],
+  ["resends its calls", { retryStrategy: (): number => 1, autoResendUnfulfilledCommands: true }, "replied"],
+  ["drops its calls", { retryStrategy: (): number => 1 }, "NoReplyError"],
 ] as const)("the loss of a Cluster's node that %s", async ([, options, expected]) => {
   const [cluster, node] = [ioredis("ready"), ioredis("ready", options)];
   expect(await outcomeAfter(cluster, () => cluster.emit("+node", node) && node.emit("close"))).toBe(expected);
