@@ -106,6 +106,7 @@ describe("examples", () => {
 
   test("in JavaScript compile", async () => {
     const snippets = pages().flatMap((page) => blocks(page, "js"));
+    expect(snippets).not.toEqual([]);
     expect(await compile(snippets, "mjs", { allowJs: true, checkJs: true, strict: false })).toBe("");
   });
 });

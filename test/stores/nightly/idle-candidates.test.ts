@@ -54,6 +54,8 @@ for (const store of await allStores()) {
 /** The proxy would also count HTTP/2's own frames. */
 async function etcdRequests(port: number): Promise<number> {
   const metrics = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
-  const counts = metrics.matchAll(/^grpc_server_msg_received_total\S* (\d+)$/gm);
-  return [...counts].reduce((sum, [, count]) => sum + Number(count), 0);
+  const counts = [...metrics.matchAll(/^grpc_server_msg_received_total\S* (\d+)$/gm)];
+  // Under another name for this metric, every candidate would seem to send nothing.
+  expect(counts).not.toEqual([]);
+  return counts.reduce((sum, [, count]) => sum + Number(count), 0);
 }

@@ -88,7 +88,7 @@ test("the writes of a batch that was split take turns with later batches", async
   let later: Promise<unknown> | undefined;
   await Promise.all(["a", "b", "c", "d", "e", "f"].map((op) => lane.add(op)));
   await later;
-  expect(sent.indexOf("later")).toBeLessThan(3);
+  expect(sent.slice(0, 3)).toContain("later");
 });
 
 test("a key whose write hangs takes one turn, and its other writes report a conflict when that has ended", async () => {
