@@ -98,7 +98,7 @@ const blockComment = (text: string) => `/* ${text.replaceAll("*", "")} */`;
 
 type Wrap = (text: string) => string;
 
-/** How to quote any text and comment it out. `otherQuotes` are for a session that has changed its settings. */
+/** How to quote any text and comment it out. `otherQuotes` are for a session with other settings. */
 const DIALECTS = [
   {
     name: "PostgreSQL",
