@@ -33,7 +33,6 @@ const PATTERNS = {
   logins: /^test\/stores\/nightly\/logins\./,
   exit: /^test\/stores\/nightly\/exit\./,
   upgrade: /^test\/stores\/nightly\/upgrade\//,
-  "condition-rules": /\/nightly\/condition-rules\./,
   adapters: /^test\/stores\/(consul|etcd|memcached|mongodb|mysql|zookeeper|nightly|format|options)\b/,
   stores: /^test\/stores\//,
   patroni: /^test\/chaos\/patroni\//,
@@ -42,12 +41,10 @@ const PATTERNS = {
   service: /^test\/chaos\/service\//,
   chaos: /^test\/chaos\//,
   exhaustive: /^test\/exhaustive\//,
-  specification: /^test\/docs\/specification\/|\/specification-rules\./,
-  "planted-bugs": /^test\/planted\/nightly\/mutants\./,
+  specification: /^test\/docs\/specification\//,
+  mutants: /^test\/mutants\/mutants\./,
   properties: /^test\/properties\/(?!slow)/,
   "each-request": /^test\/properties\//,
-  "property-rules": /\/nightly\/(property|run)-rules\./,
-  "other-rules": /\/nightly\/\w+-rules\./,
   traffic: /^test\/simulation\/\w+\/traffic\./,
   simulation: /^test\/(simulation|unit|conformance)\//,
   "first-use": /^test\/docs\/nightly\/(install|readme|demo)\./,
@@ -55,11 +52,26 @@ const PATTERNS = {
   "cli-and-others": /./,
 };
 
+/** One file plants all bugs, so these parts select some of its lists. The part `mutants` has the others. */
+const MUTANT_LISTS = {
+  "mutants-stores": "adapters|guards|stored-format",
+  "mutants-protocol": "protocol|waiting",
+  "mutants-membership": "membership",
+};
+
 /** The last three repeat some of the tests with other versions. */
-export const NIGHTLY_PARTS = [...Object.keys(PATTERNS), "oldest-drivers", "newest-drivers", "newest-node"];
+export const NIGHTLY_PARTS = [
+  ...Object.keys(PATTERNS),
+  ...Object.keys(MUTANT_LISTS),
+  "oldest-drivers",
+  "newest-drivers",
+  "newest-node",
+];
 
 /** @param {string} part @returns {readonly Run[]} */
 export function runsOf(part) {
+  if (part in MUTANT_LISTS) return [mutantRun(`^(${MUTANT_LISTS[part]}):`)];
+
   const files = FILES.filter(
     (file) => Object.entries(PATTERNS).find(([, pattern]) => pattern.test(file))?.[0] === part,
   );
@@ -74,9 +86,16 @@ export function runsOf(part) {
     case "newest-drivers":
       // The Consul adapter has no driver.
       return KINDS.filter((kind) => kind !== "consul").map(driverRun);
+    case "mutants":
+      return [mutantRun(`^(?!(${Object.values(MUTANT_LISTS).join("|")}):)`)];
     default:
       return [{ files }];
   }
+}
+
+/** @param {string} names a pattern for the names of the tests */
+function mutantRun(names) {
+  return { files: ["test/mutants/mutants.test.ts", `--testNamePattern=${names}`] };
 }
 
 /**

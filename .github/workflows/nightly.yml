@@ -19,7 +19,6 @@ jobs:
           - logins
           - exit
           - upgrade
-          - condition-rules
           - adapters
           - stores
           - patroni
@@ -29,16 +28,17 @@ jobs:
           - chaos
           - exhaustive
           - specification
-          - planted-bugs
+          - mutants
           - properties
           - each-request
-          - property-rules
-          - other-rules
           - traffic
           - simulation
           - first-use
           - docs
           - cli-and-others
+          - mutants-stores
+          - mutants-protocol
+          - mutants-membership
           - oldest-drivers
           - newest-drivers
           - newest-node

@@ -1,9 +1,8 @@
 /** Keeps the lists of trusted files true to the source. */
 import { join } from "node:path/posix";
 import { expect, test } from "vitest";
-import { CONDITION_BUGS } from "../planted/condition-bugs.js";
-import { ALL_BUGS } from "../planted/stale-bugs.js";
-import FINDINGS from "../planted/mutant-findings.json" with { type: "json" };
+import { ALL_BUGS, LISTS as BUGS } from "../mutants/all-bugs.js";
+import FINDINGS from "../mutants/findings.json" with { type: "json" };
 import { FILES, isTrusted, LISTS, listsOf } from "../tools/trusted-files.js";
 
 /** The checkers of the simulation that stand for a safety guarantee. */
@@ -31,7 +30,8 @@ test("every planted bug that violates a safety guarantee edits a trusted file", 
 });
 
 test("no planted bug in a store's conditions edits an untrusted file", () => {
-  const edited = Object.values(CONDITION_BUGS).map(({ file }) => file.replace(/^src\//, ""));
+  const edits = [...BUGS.adapters, ...BUGS.guards, ...BUGS["stored-format"]].flatMap((bug) => bug.edits);
+  const edited = edits.map(({ file }) => file.replace(/^src\//, ""));
   const files = FILES.filter((file) => edited.includes(file) || edited.includes(file.replace(/\.ts$/, "")));
   expect(files.filter((file) => !isTrusted(file))).toEqual([]);
   expect(files.length).toBeGreaterThan(10);

@@ -7,11 +7,10 @@ import { HELP, isSingle, parseArguments, UsageError, type Arguments } from "./ar
 import { faultText } from "./faults.js";
 import { judge } from "./judge.js";
 import type { TraceLine } from "./kernel.js";
-import { MUTANTS } from "../planted/mutants.js";
 import { drawPlan, type Plan } from "./plan.js";
 import { PROFILES } from "./profiles.js";
 import { runWorlds, total, type Failure, type Tally } from "./run.js";
-import { readFindings, runMutants, writeFindings, type MutantOutcome } from "../planted/run-mutants.js";
+import { MUTANTS, readFindings, runMutants, writeFindings, type MutantOutcome } from "../mutants/simulate.js";
 import { shrink, withFaults } from "./shrink.js";
 import { timelineText, traceText } from "./timeline.js";
 
@@ -24,7 +23,7 @@ const SHOWN: ReadonlySet<TraceLine["kind"]> = new Set(["fault", "lease", "write"
 const MAX_LINES = 120;
 
 /** Where `--record` stores the findings, relative to the project root. */
-const FINDINGS = "test/planted/mutant-findings.json";
+const FINDINGS = "test/mutants/findings.json";
 
 const print = (text: string): void => {
   process.stdout.write(`${text}\n`);

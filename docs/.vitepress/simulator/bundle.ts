@@ -5,7 +5,7 @@
  */
 import { fileURLToPath } from "node:url";
 import type { Plugin } from "vite";
-import { applyEdit } from "../../../test/planted/edit.js";
+import { applyEdit } from "../../../test/mutants/edit.js";
 import { SIMULATOR_EDITS } from "./edits.js";
 
 const ROOT = fileURLToPath(new URL("../../../", import.meta.url));

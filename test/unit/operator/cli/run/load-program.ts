@@ -4,7 +4,7 @@ import { posix } from "node:path";
 import { fileURLToPath } from "node:url";
 import { compileFunction } from "node:vm";
 import ts from "typescript-6";
-import { applyEdit, type Edit } from "../../../../planted/edit.js";
+import { applyEdit, type Edit } from "../../../../mutants/edit.js";
 
 /** What a simulated process sees in place of the real thing. */
 export interface Surroundings {

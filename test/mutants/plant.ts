@@ -3,7 +3,7 @@ import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { applyEdit } from "./edit.js";
 import type * as Judge from "../simulation/judge.js";
-import type { Mutant } from "./mutants.js";
+import type { Bug } from "./bug.js";
 
 /**
  * The compiled tree that this file is part of. `scripts/compile.mjs` puts it two levels below the project
@@ -13,7 +13,7 @@ const COMPILED = new URL("../../", import.meta.url);
 const ROOT = new URL("../../", COMPILED);
 
 /** Returns the simulation of the mutated code. Throws if an edit doesn't match exactly once. */
-export async function plant({ name, edits }: Mutant): Promise<typeof Judge> {
+export async function plant({ name, edits }: Pick<Bug, "name" | "edits">): Promise<typeof Judge> {
   // The compiler takes a second to load, and a simulation without mutants doesn't need it.
   const { transpile } = await import("./transpile.js");
   const folder = new URL(`mutants/${name.replaceAll(/[^a-z0-9]+/g, "-")}/`, COMPILED);

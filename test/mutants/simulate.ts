@@ -1,9 +1,17 @@
-/** Runs every mutant until the simulation sees it, or its budget is used up. */
+/** `npm run sim:mutants`: runs each mutant until the simulation sees it, or its budget is used up. */
 import { readFileSync, writeFileSync } from "node:fs";
 import type { Violation } from "../simulation/history.js";
-import { MUTANTS, type Mutant } from "./mutants.js";
+import { ALL_BUGS } from "./all-bugs.js";
+import type { Bug, BySimulation } from "./bug.js";
 import { plant } from "./plant.js";
 import { drawPlan } from "../simulation/plan.js";
+
+/** A bug that the simulation must catch. */
+type Mutant = Pick<Bug, "name" | "edits"> & BySimulation;
+
+export const MUTANTS: readonly Mutant[] = ALL_BUGS.flatMap(({ name, edits, caughtBy }) =>
+  caughtBy.kind === "simulation" ? { name, edits, ...caughtBy } : [],
+);
 
 /** Where a mutant was seen first, from seed 1 on. */
 export interface Finding {

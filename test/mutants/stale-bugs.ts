@@ -1,59 +1,39 @@
 /**
  * Finds planted bugs that no longer fit the source. `npm run check` calls this, because the tests that hunt
- * these bugs take minutes, and most of them run only at night.
+ * these bugs take minutes, and run only at night.
  */
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import ts from "typescript-6";
 import { SIMULATOR_EDITS } from "../../docs/.vitepress/simulator/edits.js";
-import { MUTANTS } from "./mutants.js";
-import { CONDITION_BUGS } from "./condition-bugs.js";
-import { CORE_BUGS } from "./core-bugs.js";
+import { ALL_BUGS } from "./all-bugs.js";
+import type { Bug } from "./bug.js";
 import { applyEdit, type Edit } from "./edit.js";
-import { HEALTH_BUGS } from "./health-bugs.js";
-import { LATE_BUGS } from "./late-bugs.js";
-import { MAINTENANCE_BUGS } from "./maintenance-bugs.js";
-import { PROPERTY_BUGS } from "./property-bugs.js";
-import { RUN_BUGS } from "./run-bugs.js";
-import { SPECIFICATION_BUGS } from "./specification-bugs.js";
-import { STAMP_BUGS } from "./stamp-bugs.js";
 
-export interface PlantedBug {
-  readonly name: string;
-  readonly edits: readonly Edit[];
-}
+type Planted = Pick<Bug, "name" | "edits"> & Partial<Bug>;
 
-export const ALL_BUGS: readonly PlantedBug[] = [
-  ...MUTANTS,
-  ...[...STAMP_BUGS, ...LATE_BUGS].map(({ without, edits }) => ({
-    name: without,
-    edits,
-  })),
-  ...Object.entries(MAINTENANCE_BUGS).map(([name, edits]) => ({ name, edits })),
-  ...Object.entries({
-    ...CONDITION_BUGS,
-    ...CORE_BUGS,
-    ...RUN_BUGS,
-    ...PROPERTY_BUGS,
-    ...HEALTH_BUGS,
-  }).map(([name, edit]) => ({
-    name,
-    edits: [edit],
-  })),
-  ...SPECIFICATION_BUGS.map((bug) => ({ name: `the specification of ${bug.seenIn}`, edits: [bug] })),
+export const ALL_PLANTED: readonly Planted[] = [
+  ...ALL_BUGS,
   { name: "the simulator on the site", edits: SIMULATOR_EDITS },
 ];
 
+const ROOT = new URL("../../", import.meta.url);
 const NAME = /[#a-z_][\w$]*/gi;
 const KEYWORDS = new Set(["true", "false", "if", "return"]);
 const UNKNOWN_NAME =
   /^(?:Cannot find name|No value exists in scope for the shorthand property|Property(?= '#)) '([^']+)'/;
 
 /** Describes what is wrong with a bug. An empty list means that the bug still applies. */
-export function problemsOf({ edits }: PlantedBug): readonly string[] {
+export function problemsOf({ edits, caughtBy }: Planted): readonly string[] {
+  const testFiles = caughtBy !== undefined && "file" in caughtBy ? [caughtBy.file] : [];
+  const missing = testFiles.filter((file) => !existsSync(new URL(file, ROOT)));
+  return [...missing.map((file) => `${file} doesn't exist`), ...problemsOfEdits(edits)];
+}
+
+function problemsOfEdits(edits: readonly Edit[]): readonly string[] {
   const files = new Set(edits.map(({ file }) => file));
   return [...files].flatMap((file) => {
     try {
-      const source = readFileSync(new URL(`../../${file}.ts`, import.meta.url), "utf8");
+      const source = readFileSync(new URL(`${file}.ts`, ROOT), "utf8");
       const edited = edits.filter((edit) => edit.file === file).reduce(applyEdit, source);
       return crashesIn(edited, edits).map((crash) => `${file}.ts ${crash}`);
     } catch (error) {

@@ -1,6 +1,8 @@
 import { describe, expect, test } from "vitest";
-import { applyEdit } from "../edit.js";
-import { problemsOf } from "../stale-bugs.js";
+import { byTest } from "./bug.js";
+import { isCrash } from "./crash.js";
+import { applyEdit } from "./edit.js";
+import { problemsOf } from "./stale-bugs.js";
 
 describe("an edit", () => {
   const edit = { file: "example", find: "if (isDue(run, now)) start();", put: "start();" };
@@ -41,5 +43,30 @@ describe("the check of planted bugs", () => {
     ["that breaks the syntax", "quorum >= majority(n)", "quorum >= (", "doesn't parse"],
   ])("reports a bug %s", (_, find, put, problem) => {
     expect(problemsWith(find, put).join()).toContain(problem);
+  });
+
+  test("reports a bug whose test file is gone", () => {
+    const caughtBy = byTest("test/gone.test.ts", "anything");
+    expect(problemsOf({ name: "example", edits: [], caughtBy }).join()).toContain(caughtBy.file);
+  });
+});
+
+describe("a failure", () => {
+  const missing = "TypeError: Cannot read properties of undefined (reading 'token')";
+
+  test.each([
+    "ReferenceError: core is not defined",
+    "Not true: tokens increase.\nlease.renew is not a function",
+    `${missing}\n    at run (src/core/locker/vote/attempt.ts:1:1)\n    at test/unit/example.test.ts:1:1`,
+  ])("is a crash if it says %j", (message) => {
+    expect(isCrash(message)).toBe(true);
+  });
+
+  test.each([
+    "AssertionError: expected 2 to be 1",
+    "TypeError: ttlMs must be a number",
+    `${missing}\n    at test/unit/example.test.ts:1:1`,
+  ])("is no crash if it says %j", (message) => {
+    expect(isCrash(message)).toBe(false);
   });
 });
