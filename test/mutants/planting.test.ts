@@ -40,6 +40,8 @@ describe("the check of planted bugs", () => {
   test.each([
     ["whose code is gone", "quorum >= minority(n)", "true", "0 times"],
     ["that uses a name which was renamed", "quorum >= majority(n)", "votes >= 1", "doesn't declare votes"],
+    ["that uses such a name as a shorthand", "quorum >= majority(n)", "({ votes })", "doesn't declare votes"],
+    ["that uses a private field which is gone", "quorum >= majority(n)", "n.#core", "doesn't declare #core"],
     ["that breaks the syntax", "quorum >= majority(n)", "quorum >= (", "doesn't parse"],
   ])("reports a bug %s", (_, find, put, problem) => {
     expect(problemsWith(find, put).join()).toContain(problem);

@@ -17,10 +17,12 @@ export const ALL_PLANTED: readonly Planted[] = [
 ];
 
 const ROOT = new URL("../../", import.meta.url);
+const OPTIONS = { noLib: true, noResolve: true, types: [] };
+const HOST = ts.createCompilerHost(OPTIONS);
+const IN_SCOPE =
+  ts.SymbolFlags.Variable | ts.SymbolFlags.Function | ts.SymbolFlags.Class | ts.SymbolFlags.Alias;
 const NAME = /[#a-z_][\w$]*/gi;
 const KEYWORDS = new Set(["true", "false", "if", "return"]);
-const UNKNOWN_NAME =
-  /^(?:Cannot find name|No value exists in scope for the shorthand property|Property(?= '#)) '([^']+)'/;
 
 /** Describes what is wrong with a bug. An empty list means that the bug still applies. */
 export function problemsOf({ edits, caughtBy }: Planted): readonly string[] {
@@ -47,24 +49,46 @@ function problemsOfEdits(edits: readonly Edit[]): readonly string[] {
  * instead of breaking its rule, and a test that only expects a failure would count the crash as a success.
  */
 function crashesIn(source: string, edits: readonly Edit[]): readonly string[] {
-  const file = ts.createSourceFile("edited.ts", source, ts.ScriptTarget.Latest);
-  const options = { noLib: true, noResolve: true, types: [] };
-  const host = { ...ts.createCompilerHost(options), getSourceFile: () => file };
-  const program = ts.createProgram([file.fileName], options, host);
-  const textOf = ({ messageText }: ts.Diagnostic): string =>
-    ts.flattenDiagnosticMessageText(messageText, " ");
+  const parsing = {
+    languageVersion: ts.ScriptTarget.Latest,
+    jsDocParsingMode: ts.JSDocParsingMode.ParseNone,
+  };
+  const file = ts.createSourceFile("edited.ts", source, parsing);
+  const program = ts.createProgram([file.fileName], OPTIONS, { ...HOST, getSourceFile: () => file });
 
   const syntaxErrors = program
     .getSyntacticDiagnostics(file)
-    .map((error) => `doesn't parse: ${textOf(error)}`);
-  const usedNames = new Set(edits.flatMap(namesAddedBy));
-  if (usedNames.size === 0) return syntaxErrors;
+    .map(({ messageText }) => `doesn't parse: ${ts.flattenDiagnosticMessageText(messageText, " ")}`);
+  const uses = occurrencesIn(file, new Set(edits.flatMap(namesAddedBy)));
+  if (uses.length === 0) return syntaxErrors;
 
-  const unknownNames = program
-    .getSemanticDiagnostics(file)
-    .flatMap((error) => UNKNOWN_NAME.exec(textOf(error))?.[1] ?? [])
-    .filter((name) => usedNames.has(name));
-  return [...syntaxErrors, ...unknownNames.map((name) => `doesn't declare ${name}`)];
+  // Only these names are looked up, because checking the types of each edited module takes much longer.
+  const checker = program.getTypeChecker();
+  const unknown = uses.filter((name) => isUndeclared(name, checker));
+  return [...syntaxErrors, ...unknown.map(({ text }) => `doesn't declare ${text}`)];
+}
+
+function occurrencesIn(file: ts.SourceFile, names: ReadonlySet<string>): readonly ts.MemberName[] {
+  const found: ts.MemberName[] = [];
+  const visit = (node: ts.Node): void => {
+    if (ts.isMemberName(node) && names.has(node.text)) found.push(node);
+    ts.forEachChild(node, visit);
+  };
+  if (names.size > 0) visit(file);
+  return found;
+}
+
+function isUndeclared(name: ts.MemberName, checker: ts.TypeChecker): boolean {
+  if (ts.isPrivateIdentifier(name)) {
+    const declaresIt = (node: ts.Node): boolean =>
+      ts.isClassLike(node) && node.members.some((member) => member.name?.getText() === name.text);
+    return ts.findAncestor(name, declaresIt) === undefined;
+  }
+
+  const parent: ts.Node & { readonly name?: ts.Node; readonly propertyName?: ts.Node } = name.parent;
+  const isPropertyOrDeclaration = parent.name === name || parent.propertyName === name;
+  if (isPropertyOrDeclaration && !ts.isShorthandPropertyAssignment(parent)) return false;
+  return checker.resolveName(name.text, name, IN_SCOPE, false) === undefined;
 }
 
 function namesAddedBy({ find, put }: Edit): readonly string[] {
