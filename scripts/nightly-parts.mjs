@@ -52,7 +52,10 @@ const PATTERNS = {
   "cli-and-others": /./,
 };
 
-/** One file plants all bugs, so these parts select some of its lists. The part `mutants` has the others. */
+/**
+ * One file plants all bugs, so these parts select some of its lists. The part `mutants` has the others.
+ * @type {Readonly<Record<string, string>>}
+ */
 const MUTANT_LISTS = {
   "mutants-stores": "adapters|guards|stored-format",
   "mutants-protocol": "protocol|waiting",
