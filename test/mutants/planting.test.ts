@@ -1,6 +1,8 @@
 import { describe, expect, test } from "vitest";
-import { applyEdit } from "../edit.js";
-import { problemsOf } from "../stale-bugs.js";
+import { byTest } from "./bug.js";
+import { isCrash } from "./crash.js";
+import { applyEdit } from "./edit.js";
+import { problemsOf } from "./stale-bugs.js";
 
 describe("an edit", () => {
   const edit = { file: "example", find: "if (isDue(run, now)) start();", put: "start();" };
@@ -38,8 +40,35 @@ describe("the check of planted bugs", () => {
   test.each([
     ["whose code is gone", "quorum >= minority(n)", "true", "0 times"],
     ["that uses a name which was renamed", "quorum >= majority(n)", "votes >= 1", "doesn't declare votes"],
+    ["that uses such a name as a shorthand", "quorum >= majority(n)", "({ votes })", "doesn't declare votes"],
+    ["that uses a private field which is gone", "quorum >= majority(n)", "n.#core", "doesn't declare #core"],
     ["that breaks the syntax", "quorum >= majority(n)", "quorum >= (", "doesn't parse"],
   ])("reports a bug %s", (_, find, put, problem) => {
     expect(problemsWith(find, put).join()).toContain(problem);
+  });
+
+  test("reports a bug whose test file is gone", () => {
+    const caughtBy = byTest("test/gone.test.ts", "anything");
+    expect(problemsOf({ name: "example", edits: [], caughtBy }).join()).toContain(caughtBy.file);
+  });
+});
+
+describe("a failure", () => {
+  const missing = "TypeError: Cannot read properties of undefined (reading 'token')";
+
+  test.each([
+    "ReferenceError: core is not defined",
+    "Not true: tokens increase.\nlease.renew is not a function",
+    `${missing}\n    at run (src/core/locker/vote/attempt.ts:1:1)\n    at test/unit/example.test.ts:1:1`,
+  ])("is a crash if it says %j", (message) => {
+    expect(isCrash(message)).toBe(true);
+  });
+
+  test.each([
+    "AssertionError: expected 2 to be 1",
+    "TypeError: ttlMs must be a number",
+    `${missing}\n    at test/unit/example.test.ts:1:1`,
+  ])("is no crash if it says %j", (message) => {
+    expect(isCrash(message)).toBe(false);
   });
 });
