@@ -1,5 +1,5 @@
 /**
- * Judges the worlds of `restart-world.ts`. `planted/nightly/stamp-rules.test.ts` plants bugs, and expects
+ * Judges the worlds of `restart-world.ts`. `test/mutants/lists/membership.ts` plants bugs, and expects
  * them to be found here.
  */
 import { describe, expect, test } from "vitest";

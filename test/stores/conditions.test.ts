@@ -2,7 +2,7 @@
  * What a write stores, and the conditions of purges and of the fast path. `every/conflicts.ts` has those of
  * compare-and-swap.
  *
- * `../planted/condition-bugs.ts` removes the conditions one at a time, and names the case that notices.
+ * `test/mutants/lists/adapters.ts` removes the conditions one at a time, and names the case that notices.
  */
 import { describe, expect } from "vitest";
 import { nightlyServers } from "../../scripts/servers/recipes.mjs";

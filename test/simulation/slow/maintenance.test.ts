@@ -1,5 +1,5 @@
 /**
- * Judges the worlds of `maintenance-world.ts`. `planted/nightly/maintenance-rules.test.ts` plants bugs, and
+ * Judges the worlds of `maintenance-world.ts`. `test/mutants/lists/membership.ts` plants bugs, and
  * expects them to be found here.
  */
 import { expect, test } from "vitest";

@@ -1,6 +1,6 @@
 /**
  * What a locker reports about a backend that fails. The property's planted bugs are in
- * `planted/health-bugs.ts`.
+ * `test/mutants/lists/health.ts`.
  */
 import { describe, expect, test } from "vitest";
 import { createMetricsExporter } from "../../../../../src/integrations/prometheus.js";
