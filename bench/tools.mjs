@@ -13,7 +13,7 @@ import { versionOf, LIBRARIES } from "./libraries.mjs";
 
 /** @param {{ quick: boolean }} options `quick`: only show that it works */
 export async function createTools({ quick }) {
-  const harness = compile("test/tools/servers");
+  const harness = compile("test/support/servers");
   const { startServer } = await import(new URL("start-server.js", harness).href);
   const { startRedises } = await import(new URL("start-redis.js", harness).href);
   const { startPgbouncer } = await import(new URL("start-pgbouncer.js", harness).href);

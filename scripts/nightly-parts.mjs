@@ -17,38 +17,39 @@ const FILES = ["test", "bench"]
   .flatMap((folder) => list(folder).map((file) => `${folder}/${file}`))
   .filter((file) => file.endsWith(".test.ts") && !file.includes("/node_modules/"));
 /** In reverse, so that Redis, which has the most variants, starts early. */
-const KINDS = list("test/stores/kinds")
+const KINDS = list("test/integration/backends/kinds")
   .map((file) => file.replace(".ts", ""))
   .sort()
   .toReversed();
 
 /** A file belongs to the first part that matches it. The last part matches every file. */
 const PATTERNS = {
-  conformance: /^test\/stores\/conformance\./,
-  faults: /^test\/stores\/faults\./,
+  conformance: /integration\/backends\/conformance\./,
+  faults: /integration\/backends\/faults\./,
   // The first keeps both cores busy, and the second measures rates.
-  volume: /^test\/stores\/nightly\/(cleanup|many-keys)\./,
-  fleet: /^test\/stores\/nightly\/(overload|idle-candidates)\./,
-  "slow-commits": /^test\/stores\/nightly\/slow-commits\./,
-  logins: /^test\/stores\/nightly\/logins\./,
-  exit: /^test\/stores\/nightly\/exit\./,
-  upgrade: /^test\/stores\/nightly\/upgrade\//,
-  adapters: /^test\/stores\/(consul|etcd|memcached|mongodb|mysql|zookeeper|nightly|format|options)\b/,
-  stores: /^test\/stores\//,
+  volume: /integration\/backends\/(cleanup|many-keys)\./,
+  fleet: /integration\/backends\/(overload|idle-candidates)\./,
+  "slow-commits": /integration\/backends\/slow-commits\./,
+  logins: /integration\/backends\/logins\./,
+  exit: /integration\/backends\/exit\./,
+  upgrade: /integration\/backends\/upgrade\//,
+  adapters:
+    /integration\/backends\/(consul|etcd|memcached|mongodb|mysql|zookeeper|format|options|network|power-cut|[\w-]+\.nightly)[./]/,
+  stores: /^test\/integration\/(backends|guards)\//,
   patroni: /^test\/chaos\/patroni\//,
   clusters: /^test\/chaos\/clusters\//,
   soak: /^test\/chaos\/soak\./,
   service: /^test\/chaos\/service\//,
   chaos: /^test\/chaos\//,
-  exhaustive: /^test\/exhaustive\//,
-  specification: /^test\/docs\/specification\//,
+  exhaustive: /^test\/simulation\/exhaustive\//,
+  specification: /^test\/package\/specification\//,
   mutants: /^test\/mutants\/mutants\./,
-  properties: /^test\/properties\/(?!slow)/,
-  "each-request": /^test\/properties\//,
-  traffic: /^test\/simulation\/\w+\/traffic\./,
-  simulation: /^test\/(simulation|unit|conformance)\//,
-  "first-use": /^test\/docs\/nightly\/(install|readme|demo)\./,
-  docs: /^test\/docs\//,
+  "each-request": /^test\/simulation\/properties\/each-request\./,
+  properties: /^test\/simulation\/properties\//,
+  traffic: /^test\/simulation\/traffic\./,
+  simulation: /^test\/(simulation|unit)\//,
+  "first-use": /^test\/package\/projects\/(install|readme|demo)\./,
+  package: /^test\/package\//,
   "cli-and-others": /./,
 };
 
@@ -85,7 +86,9 @@ export function runsOf(part) {
       return KINDS.map((kind) => ({ kind, files }));
     case "oldest-drivers":
       // The ordinary tests cover the older Redis clients, and the other drivers have one supported version.
-      return ["postgres", "mysql", "mongodb"].map(driverRun);
+      return ["postgres", "mysql", "mongodb"]
+        .map(driverRun)
+        .map(({ kind, files }) => ({ kind, files: files.filter((file) => file.includes("/faults.")) }));
     case "newest-drivers":
       // The Consul adapter has no driver.
       return KINDS.filter((kind) => kind !== "consul").map(driverRun);
@@ -98,7 +101,7 @@ export function runsOf(part) {
 
 /** @param {string} names a pattern for the names of the tests */
 function mutantRun(names) {
-  return { files: ["test/mutants/mutants.test.ts", `--testNamePattern=${names}`] };
+  return { files: ["test/mutants/mutants.nightly.test.ts", `--testNamePattern=${names}`] };
 }
 
 /**
@@ -106,6 +109,8 @@ function mutantRun(names) {
  * @param {string} kind
  */
 function driverRun(kind) {
-  const pattern = new RegExp(`^test/stores/(${kind}/)?(faults|clients|deployment|node-redis)\\.`);
+  const pattern = new RegExp(
+    `^test/integration/backends/(${kind}/)?(faults|clients|deployment|node-redis)\\.`,
+  );
   return { kind, files: FILES.filter((file) => pattern.test(file)) };
 }

@@ -1,4 +1,4 @@
-/** Collects what the tests pass to test/tools/summary.ts, and prints it last. */
+/** Collects what the tests pass to test/support/summary.ts, and prints it last. */
 // @ts-check
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

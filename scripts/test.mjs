@@ -1,9 +1,9 @@
 /**
- * `npm test`: the core tests, on Redis, etcd, memcached and PostgreSQL. So does `npx vitest run`.
- * `npm run test:rest`: tests on other real servers, mostly PostgreSQL, and CPU-heavy tests.
+ * `npm test`: the quick tests, on Redis, etcd, memcached and PostgreSQL. So does `npx vitest run`.
+ * `npm run test:slow`: tests on other real servers, mostly PostgreSQL, and CPU-heavy tests.
  * `npm run test:nightly`: the full suite on every server and more versions, plus chaos, peers and the site.
  * `npm run test:nightly -- chaos`: one part of it. See nightly-parts.mjs.
- * `npm test -- test/stores/redis`: the files of one folder. Arguments go to vitest.
+ * `npm test -- test/integration/backends/redis`: the files of one folder. Arguments go to vitest.
  */
 import { spawn } from "node:child_process";
 import { join } from "node:path";
@@ -22,14 +22,15 @@ const [first, ...others] = process.argv.slice(2);
 const scratch = printSummaryAtExit();
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.once(signal, () => process.exit(130));
 useCertificatesForNpmOnly();
-// Only the core tests are known to need no extras.
-if (first !== undefined) await import("./extras.mjs");
+// The quick tests need no extras, and neither does any unit test or simulation.
+const needsExtras = (arg) => /^--(slow|nightly|mode)|\b(integration|package|chaos|mutants|bench)\b/.test(arg);
+if (process.argv.slice(2).some(needsExtras)) await import("./extras.mjs");
 process.exitCode = (await runChosen()) ? 0 : 1;
 
 async function runChosen() {
   switch (first) {
-    case "--rest":
-      return runRest();
+    case "--slow":
+      return runSlow();
     case "--nightly":
       return runNightly();
     default:
@@ -37,9 +38,9 @@ async function runChosen() {
   }
 }
 
-async function runRest() {
+async function runSlow() {
   if (!(await findServers(dueServers(false))) || !(await buildOnce())) return false;
-  return vitest(["--project=rest:*", ...others]);
+  return vitest(["--mode=slow", ...others]);
 }
 
 async function runNightly() {
@@ -74,7 +75,7 @@ async function runPart(part) {
     copyWithNewestDrivers(root, where.cwd);
   }
 
-  const flags = ["--mode=nightly", ...(part === "oldest-drivers" ? ["--project=oldest clients"] : [])];
+  const clients = part === "oldest-drivers" ? { QL_OLDEST_CLIENTS: "1" } : {};
   const todo = runsOf(part).values();
   const results = [];
   const work = async () => {
@@ -82,7 +83,9 @@ async function runPart(part) {
       const env = kind === undefined ? {} : { QL_KIND: kind, VITEST_MAX_WORKERS: "1" };
       // Not every shared file has tests for every kind.
       const args = kind === undefined ? files : [...files, "--passWithNoTests"];
-      results.push(await vitest([...flags, ...args], { ...where, env: { ...process.env, ...env } }));
+      results.push(
+        await vitest(["--mode=nightly", ...args], { ...where, env: { ...process.env, ...clients, ...env } }),
+      );
     }
   };
   await Promise.all(Array.from({ length: RUNS_AT_ONCE }, work));

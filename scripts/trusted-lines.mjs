@@ -9,7 +9,7 @@ const GUARD_NAMES = ["postgres", "mysql", "mongodb", "redis", "http", "memory"];
 /** Coarse, so that few edits change the page. */
 const ROUNDING = 100;
 
-const lists = fileURLToPath(new URL("../test/tools/trusted-files.ts", import.meta.url));
+const lists = fileURLToPath(new URL("../test/support/trusted-files.ts", import.meta.url));
 const { ADAPTERS, CORE, FEATURES, FILES, GUARDS, listsOf, SRC, UNTRUSTED } = (await runnerImport(lists))
   .module;
 const read = (file) => readFileSync(new URL(file, SRC), "utf8");

@@ -11,7 +11,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import pg from "pg";
 import { postgresMarksSchema } from "quorum-lock/guard/postgres";
-import { signal as sendSignal, startGuarded } from "../../test/tools/servers/guarded-process.mjs";
+import { signal as sendSignal, startGuarded } from "../../test/support/servers/guarded-process.mjs";
 import { compile } from "../compile.mjs";
 import { CONTAINERS_FIRST, prepareServers } from "../servers.mjs";
 import { lineOf } from "./narration.mjs";
@@ -79,7 +79,7 @@ async function setStage(scope, balance) {
 }
 
 async function startServers({ signal, defer }) {
-  const { startServer } = await import(new URL("start-server.js", compile("test/tools/servers")).href);
+  const { startServer } = await import(new URL("start-server.js", compile("test/support/servers")).href);
   const servers = [];
   for (const name of SERVERS) {
     signal.throwIfAborted();

@@ -1,4 +1,4 @@
-// Whether a Docker engine can run a server for the tests. test/tools/servers/containers.ts starts it.
+// Whether a Docker engine can run a server for the tests. test/support/servers/containers.ts starts it.
 // @ts-check
 import { execFile } from "node:child_process";
 import { access, mkdtemp, rm } from "node:fs/promises";

@@ -5,8 +5,8 @@ import { createServer, type Server, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { signal, startGuarded } from "../tools/servers/guarded-process.mjs";
-import { waitUntil } from "../tools/servers/wait-until.js";
+import { signal, startGuarded } from "../support/servers/guarded-process.mjs";
+import { waitUntil } from "../support/servers/wait-until.js";
 import type { ClientOrders, ClientTask } from "./client-task.js";
 import type { ClientFile } from "./history.js";
 

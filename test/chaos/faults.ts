@@ -1,6 +1,6 @@
 /** The faults. Each begins, lasts, and is undone, and names what no other fault may touch meanwhile. */
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Direction } from "../tools/servers/tcp-proxy.js";
+import type { Direction } from "../support/servers/tcp-proxy.js";
 import type { Seat, Stage } from "./stage.js";
 
 /** The dice of the plan. */

@@ -2,7 +2,7 @@
 import type { Backend } from "../../src/core/store/backend.js";
 import type { Faketime } from "../../scripts/servers/faketime.mjs";
 
-/** A running server with its faults. `RunningRedis` of test/tools/servers has them all. */
+/** A running server with its faults. `RunningRedis` of test/support/servers has them all. */
 export interface ChaosServer {
   readonly port: number;
   readonly version: string;

@@ -9,7 +9,7 @@ import { appendFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { seededRandom } from "../../src/testing/random.js";
-import { respCall } from "../tools/servers/redis-server.js";
+import { respCall } from "../support/servers/redis-server.js";
 import type { Phase } from "./phases.js";
 import { messageOf } from "../../src/core/errors/errors.js";
 import { MOVING, type Stage, type StagePlan } from "./stage.js";

@@ -4,8 +4,8 @@
  */
 import pg from "pg";
 import type * as PostgresGuard from "../../src/guard/postgres.js";
-import { startPostgres } from "../tools/servers/start-sql.js";
-import { respCall, startRedis } from "../tools/servers/redis-server.js";
+import { startPostgres } from "../support/servers/start-sql.js";
+import { respCall, startRedis } from "../support/servers/redis-server.js";
 import type { ResourceLog } from "./history.js";
 import { library } from "./library.js";
 

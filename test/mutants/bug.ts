@@ -1,5 +1,5 @@
 /** The format of a planted bug. The bugs themselves are in `lists/`. */
-import type { Property } from "../properties/properties.js";
+import type { Property } from "../simulation/properties/properties.js";
 import type { CheckerName } from "../simulation/history.js";
 import type { ProfileName } from "../simulation/profiles.js";
 import type { Edit } from "./edit.js";

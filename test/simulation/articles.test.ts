@@ -1,5 +1,5 @@
 /**
- * The worlds on the pages end as their text says. `test/docs/nightly/site/` tests the page that plays them.
+ * The worlds on the pages end as their text says. `test/package/site/` tests the page that plays them.
  */
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";

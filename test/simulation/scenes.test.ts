@@ -1,4 +1,4 @@
-/** Each scene of the simulator makes its point. `test/docs/nightly/site/` tests the page that plays them. */
+/** Each scene of the simulator makes its point. `test/package/site/` tests the page that plays them. */
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { createPlayer } from "../../docs/.vitepress/simulator/player.js";

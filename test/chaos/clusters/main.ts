@@ -2,7 +2,7 @@
  * Kills, freezes and isolates the leader of a cluster under a workload, and prints a report. `play.mjs`
  * starts it.
  */
-import type { Kit } from "../../tools/kit.js";
+import type { Kit } from "../../support/kit.js";
 import { checkLock } from "../checkers/linearizability.js";
 import type { History } from "../history.js";
 import { longestGapMs, startWorkload, UNRENEWED } from "../patroni/workload.js";

@@ -2,10 +2,10 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { ResolvedServer } from "../../../scripts/servers.mjs";
-import { adminCommand } from "../../tools/servers/mongodb-replica-set.js";
-import { probeTimeoutMs } from "../../tools/servers/start-options.js";
-import { programOf } from "../../tools/servers/start-zookeeper.js";
-import { textCall } from "../../tools/servers/text-call.js";
+import { adminCommand } from "../../support/servers/mongodb-replica-set.js";
+import { probeTimeoutMs } from "../../support/servers/start-options.js";
+import { programOf } from "../../support/servers/start-zookeeper.js";
+import { textCall } from "../../support/servers/text-call.js";
 import { MACHINES, type Machine } from "./network.js";
 import type { ClusterServer } from "./play.mjs";
 

@@ -9,8 +9,8 @@ import { Redis } from "ioredis";
 import { resolveServer } from "../../../scripts/servers.mjs";
 import { faketimeEnv, setClock, sweepFaketime } from "../../../scripts/servers/faketime.mjs";
 import type * as Adapter from "../../../src/backends/redis.js";
-import { startRedis } from "../../tools/servers/redis-server.js";
-import { STOCK_PERSISTENCE } from "../../tools/servers/start-redis.js";
+import { startRedis } from "../../support/servers/redis-server.js";
+import { STOCK_PERSISTENCE } from "../../support/servers/start-redis.js";
 import type { ChaosServer, Kind } from "../kind.js";
 import { library } from "../library.js";
 

@@ -1,10 +1,10 @@
-/** Shared by the kinds whose servers come from test/tools/servers and keep their own clock. */
+/** Shared by the kinds whose servers come from test/support/servers and keep their own clock. */
 import type { ServerName } from "../../../scripts/servers.mjs";
 import type { ChaosServer } from "../kind.js";
 
 /** Started, and restarted in the words of this folder. */
 export async function started(name: ServerName): Promise<ChaosServer> {
-  const { startServer } = await import("../../tools/servers/start-server.js");
+  const { startServer } = await import("../../support/servers/start-server.js");
   const server = await startServer(name);
   return {
     port: server.port,

@@ -1,8 +1,8 @@
 /** A plain SQL client, which measures the database's own outages. */
 import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";
-import type { Kit } from "../../tools/kit.js";
-import { waitUntil } from "../../tools/servers/wait-until.js";
+import type { Kit } from "../../support/kit.js";
+import { waitUntil } from "../../support/servers/wait-until.js";
 import { STEP_MS } from "./host.js";
 import { WAITING } from "./workload.js";
 

@@ -1,8 +1,8 @@
 /** Three hosts that lock keys on one backend. The tests in ../clusters use them too. */
 import type { AcquireOptions } from "../../../src/index.js";
 import { DEFAULTS } from "../../../src/core/options/limits.js";
-import type { Kit } from "../../tools/kit.js";
-import { waitUntil } from "../../tools/servers/wait-until.js";
+import type { Kit } from "../../support/kit.js";
+import { waitUntil } from "../../support/servers/wait-until.js";
 import { readHistory, type History } from "../history.js";
 import { writePhase } from "../porcupine.js";
 import { BUSY_KEY, FREE_KEY_PREFIX, startHost, STEP_MS, type Host } from "./host.js";

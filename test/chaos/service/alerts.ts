@@ -3,9 +3,9 @@ import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { onTestFinished } from "vitest";
-import { root } from "../../docs/package/installed.js";
-import { startPrometheus } from "../../tools/servers/start-prometheus.js";
-import { waitUntil } from "../../tools/servers/wait-until.js";
+import { root } from "../../package/installed.js";
+import { startPrometheus } from "../../support/servers/start-prometheus.js";
+import { waitUntil } from "../../support/servers/wait-until.js";
 
 /** Each method resolves to the sorted names of alerts. */
 export interface Alerts {

@@ -2,11 +2,11 @@
  * Three replicas of the example service, with their database, a load balancer, readiness probes and alerts.
  */
 import { expect, onTestFinished } from "vitest";
-import { idsFrom, startCustomers, type Customers } from "../../docs/examples/customers.js";
-import { startReplica, SYNCED, type Replica } from "../../docs/examples/replica.js";
-import { initServers } from "../../tools/init-servers.js";
-import { freePort } from "../../tools/servers/free-port.js";
-import { waitUntil } from "../../tools/servers/wait-until.js";
+import { idsFrom, startCustomers, type Customers } from "../../package/examples/customers.js";
+import { startReplica, SYNCED, type Replica } from "../../package/examples/replica.js";
+import { initServers } from "../../support/init-servers.js";
+import { freePort } from "../../support/servers/free-port.js";
+import { waitUntil } from "../../support/servers/wait-until.js";
 import { startAlerts, type Alerts } from "./alerts.js";
 
 type Backends = readonly { readonly url: string }[];

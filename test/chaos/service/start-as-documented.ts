@@ -1,6 +1,6 @@
 import { onTestFinished } from "vitest";
-import type { QUORUM } from "../../docs/package/first-pages.js";
-import { startServer, type RunningServer } from "../../tools/servers/start-server.js";
+import type { QUORUM } from "../../package/first-pages.js";
+import { startServer, type RunningServer } from "../../support/servers/start-server.js";
 
 /** As in examples/compose-servers.yaml, except that etcd compacts after seconds instead of an hour. */
 const STORAGE_FLAGS = {

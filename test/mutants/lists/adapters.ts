@@ -19,26 +19,26 @@ const MEMCACHED_STORE = "src/backends/memcached/store";
 const MEMCACHED_CONNECTION = "src/backends/memcached/connection";
 const MEMCACHED_ITEMS = "src/backends/memcached/items";
 
-const CONFORMANCE = "test/stores/conformance.test.ts";
-const REDIS_CONFORMANCE = "test/stores/core/conformance/redis.test.ts";
-const CONDITIONS = "test/stores/conditions.test.ts";
-const REDIS_SCRIPTS_TEST = "test/stores/redis/scripts.test.ts";
-const RESTARTS_TEST = "test/stores/several/restarts.test.ts";
-const REDIS_DATA_LOSS_TEST = "test/stores/redis/data-loss.test.ts";
-const REDIS_SENTINELS_TEST = "test/stores/redis/sentinels.test.ts";
-const POSTGRES_RACES_TEST = "test/stores/postgres/races.test.ts";
-const MYSQL_RACES_TEST = "test/stores/mysql/races.test.ts";
-const MYSQL_FAILOVER_TEST = "test/stores/mysql/failover.test.ts";
-const MYSQL_UNFLUSHED_TEST = "test/stores/mysql/unflushed.test.ts";
-const SQLITE_DISK_SYNC_TEST = "test/stores/sqlite/disk-sync.test.ts";
-const SQLITE_REBOOT_TEST = "test/stores/sqlite/reboot.test.ts";
-const MONGODB_REPLICATION_TEST = "test/stores/mongodb/replication.test.ts";
-const MONGODB_FAULTS_TEST = "test/stores/mongodb/faults.test.ts";
-const ETCD_CONFORMANCE = "test/stores/core/conformance/etcd.test.ts";
-const ETCD_EXTENSION_TEST = "test/stores/etcd/extension.test.ts";
-const ZOOKEEPER_DATA_LOSS_TEST = "test/stores/zookeeper/data-loss.test.ts";
-const MEMCACHED_FAULTS_TEST = "test/stores/memcached/faults.test.ts";
-const MEMCACHED_CONFORMANCE = "test/stores/core/conformance/memcached.test.ts";
+const CONFORMANCE = "test/integration/backends/conformance.slow.test.ts";
+const REDIS_CONFORMANCE = "test/integration/backends/conformance/redis.test.ts";
+const CONDITIONS = "test/integration/backends/conditions.slow.test.ts";
+const REDIS_SCRIPTS_TEST = "test/integration/backends/redis/scripts.slow.test.ts";
+const RESTARTS_TEST = "test/integration/backends/several/restarts.slow.test.ts";
+const REDIS_DATA_LOSS_TEST = "test/integration/backends/redis/data-loss.slow.test.ts";
+const REDIS_SENTINELS_TEST = "test/integration/backends/redis/sentinels.slow.test.ts";
+const POSTGRES_RACES_TEST = "test/integration/backends/postgres/races.slow.test.ts";
+const MYSQL_RACES_TEST = "test/integration/backends/mysql/races.slow.test.ts";
+const MYSQL_FAILOVER_TEST = "test/integration/backends/mysql/failover.slow.test.ts";
+const MYSQL_UNFLUSHED_TEST = "test/integration/backends/mysql/unflushed.slow.test.ts";
+const SQLITE_DISK_SYNC_TEST = "test/integration/backends/sqlite/disk-sync.slow.test.ts";
+const SQLITE_REBOOT_TEST = "test/integration/backends/sqlite/reboot.slow.test.ts";
+const MONGODB_REPLICATION_TEST = "test/integration/backends/mongodb/replication.slow.test.ts";
+const MONGODB_FAULTS_TEST = "test/integration/backends/mongodb/faults.slow.test.ts";
+const ETCD_CONFORMANCE = "test/integration/backends/conformance/etcd.test.ts";
+const ETCD_EXTENSION_TEST = "test/integration/backends/etcd/extension.slow.test.ts";
+const ZOOKEEPER_DATA_LOSS_TEST = "test/integration/backends/zookeeper/data-loss.slow.test.ts";
+const MEMCACHED_FAULTS_TEST = "test/integration/backends/memcached/faults.slow.test.ts";
+const MEMCACHED_CONFORMANCE = "test/integration/backends/conformance/memcached.test.ts";
 
 const BY_MODEL = byTest(CONFORMANCE, "gets the same answers to random operations as the model");
 
@@ -116,7 +116,7 @@ export const ADAPTER_BUGS: readonly Bug[] = [
   {
     name: "Redis: a server without a replication id counts as old",
     edits: [editString(REDIS_LUA, "if not has(info, '\\\\nmaster_replid:') then", "if false then")],
-    caughtBy: byTest("test/stores/redis/no-replication-id.test.ts", "never counts as old"),
+    caughtBy: byTest("test/integration/backends/redis/no-replication-id.slow.test.ts", "never counts as old"),
   },
   {
     name: "Redis: a backup hides the reload of a snapshot",
@@ -153,7 +153,10 @@ export const ADAPTER_BUGS: readonly Bug[] = [
   {
     name: "Redis: a replica answers reads",
     edits: [editString(REDIS_LUA, "if roleOrError == 'slave' then", "if false then")],
-    caughtBy: byTest("test/stores/redis/faults.test.ts", "even a read once it has been demoted"),
+    caughtBy: byTest(
+      "test/integration/backends/redis/faults.slow.test.ts",
+      "even a read once it has been demoted",
+    ),
   },
   {
     name: "Redis: a fast release ignores the owner",
@@ -301,7 +304,7 @@ export const ADAPTER_BUGS: readonly Bug[] = [
   {
     name: "Redis: a script on a Cluster doesn't declare the counter",
     edits: [edit("src/backends/redis/keys", "[lock, `${lock.slice(0, -1)}f`]", "[lock]")],
-    caughtBy: byTest("test/stores/redis/resharding.test.ts", "grants no lower token"),
+    caughtBy: byTest("test/integration/backends/redis/resharding.slow.test.ts", "grants no lower token"),
   },
   {
     name: "Redis: the fast path stays enabled on a new connection",
@@ -345,13 +348,13 @@ export const ADAPTER_BUGS: readonly Bug[] = [
   {
     name: "PostgreSQL: rows that a policy hides look missing",
     edits: [edit(POSTGRES_STORE, "if (metadata === undefined) await rejectHiddenRows(connection);", "")],
-    caughtBy: byTest("test/stores/postgres/settings.test.ts", "row-level security"),
+    caughtBy: byTest("test/integration/backends/postgres/settings.slow.test.ts", "row-level security"),
   },
   {
     name: "PostgreSQL: a version is only the transaction id",
     edits: [editString(POSTGRES_STATEMENTS, "l.xmin, encode(sha256(record_send(l)), 'base64'))", "l.xmin)")],
     caughtBy: byTest(
-      "test/stores/postgres/unflushed-release.test.ts",
+      "test/integration/backends/postgres/unflushed-release.slow.test.ts",
       "rejects a write that is based on the lost release, although a grant",
     ),
   },
@@ -364,7 +367,7 @@ export const ADAPTER_BUGS: readonly Bug[] = [
         "CASE WHEN true OR EXISTS (SELECT FROM ${written})",
       ),
     ],
-    caughtBy: byTest("test/stores/postgres/flushes.test.ts", "waits for the disk"),
+    caughtBy: byTest("test/integration/backends/postgres/flushes.slow.test.ts", "waits for the disk"),
   },
   {
     name: "PostgreSQL: a swap ignores the row's version",
@@ -522,7 +525,7 @@ export const ADAPTER_BUGS: readonly Bug[] = [
     name: "PostgreSQL: a long lock's release isn't flushed",
     edits: [edit(POSTGRES_STATEMENTS, "${mustFlush}::int = 0", "${mustFlush}::int >= 0")],
     caughtBy: byTest(
-      "test/stores/postgres/batch.test.ts",
+      "test/integration/backends/postgres/batch.slow.test.ts",
       "wait for the disk if one of them releases a long lock",
     ),
   },
@@ -555,7 +558,7 @@ export const ADAPTER_BUGS: readonly Bug[] = [
     name: "PostgreSQL: a standby answers reads",
     edits: [edit(POSTGRES_STORE, "if (connection.isStandby) {", "if (false) {")],
     caughtBy: byTest(
-      "test/stores/postgres/switchover.test.ts",
+      "test/integration/backends/postgres/switchover.slow.test.ts",
       "a standby that lacks a lock doesn't report it as gone",
     ),
   },
@@ -563,7 +566,7 @@ export const ADAPTER_BUGS: readonly Bug[] = [
     name: "PostgreSQL: the fast path goes to any server",
     edits: [edit("src/backends/postgres/fast-path", "!isSameOrigin(connection, metadata)", "false")],
     caughtBy: byTest(
-      "test/stores/postgres/pooler.test.ts",
+      "test/integration/backends/postgres/pooler.slow.test.ts",
       "nothing is granted after the pooler has switched to a promoted standby",
     ),
   },
@@ -571,7 +574,7 @@ export const ADAPTER_BUGS: readonly Bug[] = [
   {
     name: "MySQL: a read follows the server's limit on rows",
     edits: [editString("src/backends/mysql/connection", "sql_select_limit = ${NO_LIMIT},", "")],
-    caughtBy: byTest("test/stores/mysql/settings.test.ts", "make no difference"),
+    caughtBy: byTest("test/integration/backends/mysql/settings.slow.test.ts", "make no difference"),
   },
   {
     name: "MySQL: an update ignores the row's version",
@@ -689,7 +692,7 @@ export const ADAPTER_BUGS: readonly Bug[] = [
     name: "MySQL: several writable servers go unnoticed",
     edits: [edit(MYSQL_STORE, "rule.checkRead(state);", "")],
     caughtBy: byTest(
-      "test/stores/mysql/one-server.test.ts",
+      "test/integration/backends/mysql/one-server.slow.test.ts",
       "reveals a Galera cluster when it comes back within one quarantine",
     ),
   },
@@ -870,7 +873,7 @@ export const ADAPTER_BUGS: readonly Bug[] = [
   {
     name: "MongoDB: URLs with different databases share their locks",
     edits: [edit("src/backends/mongodb/url-database", "theirs === ours", "true")],
-    caughtBy: byTest("test/stores/mongodb/url-database.test.ts", "which came first"),
+    caughtBy: byTest("test/integration/backends/mongodb/url-database.slow.test.ts", "which came first"),
   },
   {
     name: "MongoDB: a batch continues after its check has failed",
@@ -897,7 +900,10 @@ export const ADAPTER_BUGS: readonly Bug[] = [
         "operations.push(checkMetadata({}))",
       ),
     ],
-    caughtBy: byTest("test/stores/mongodb/data-loss.test.ts", "a write that overlaps a quarantine fails"),
+    caughtBy: byTest(
+      "test/integration/backends/mongodb/data-loss.slow.test.ts",
+      "a write that overlaps a quarantine fails",
+    ),
   },
   {
     name: "MongoDB: a creation overwrites a document",
@@ -1010,7 +1016,10 @@ export const ADAPTER_BUGS: readonly Bug[] = [
   {
     name: "Consul: a metadata record that is hidden from the token looks missing",
     edits: [edit(CONSUL_STORE, "if (!found.has(this.#metadataKey))", "if (false)")],
-    caughtBy: byTest("test/stores/consul/faults.test.ts", "a token that may not read a held lock"),
+    caughtBy: byTest(
+      "test/integration/backends/consul/faults.slow.test.ts",
+      "a token that may not read a held lock",
+    ),
   },
   {
     name: "Consul: a write ignores the record's index",
@@ -1102,7 +1111,7 @@ export const ADAPTER_BUGS: readonly Bug[] = [
   {
     name: "memcached: a flush is no loss",
     edits: [edit("src/backends/memcached/losses", '["cmd_flush", ...EVICTIONS]', "EVICTIONS")],
-    caughtBy: byTest("test/stores/core/memcached-flush.test.ts", "counts as a loss"),
+    caughtBy: byTest("test/integration/backends/memcached-flush.test.ts", "counts as a loss"),
   },
   {
     name: "memcached: a TTL of more than 30 days is sent as it is",
@@ -1181,7 +1190,7 @@ export const ADAPTER_BUGS: readonly Bug[] = [
   {
     name: "memcached: memjs resends a request",
     edits: [edit("src/backends/memcached/client", "retries: 0,", "retries: 2,")],
-    caughtBy: byTest("test/stores/nightly/resends.test.ts", "isn't resent"),
+    caughtBy: byTest("test/integration/backends/resends.nightly.test.ts", "isn't resent"),
   },
   {
     name: "memcached: a write ignores the CAS id",

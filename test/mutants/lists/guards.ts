@@ -13,15 +13,15 @@ const POSTGRES_SQL = "src/guard/postgres-sql";
 const MYSQL_SQL = "src/guard/mysql-sql";
 const MONGODB = "src/guard/mongodb";
 
-const MEMORY_TEST = "test/stores/guard/memory.test.ts";
-const HTTP_TEST = "test/stores/guard/http.test.ts";
-const REDIS_TEST = "test/stores/guard/redis.test.ts";
-const POSTGRES_TEST = "test/stores/guard/postgres.test.ts";
-const MYSQL_TEST = "test/stores/guard/mysql.test.ts";
-const ORMS_TEST = "test/stores/guard/orms.test.ts";
-const POSTGRES_CORE_TEST = "test/stores/guard/core/postgres.test.ts";
-const HIDDEN_COMMITS_TEST = "test/stores/guard/hidden-commits.test.ts";
-const MONGODB_TEST = "test/stores/guard/mongodb.test.ts";
+const MEMORY_TEST = "test/integration/guards/memory.slow.test.ts";
+const HTTP_TEST = "test/integration/guards/http.slow.test.ts";
+const REDIS_TEST = "test/integration/guards/redis.slow.test.ts";
+const POSTGRES_TEST = "test/integration/guards/postgres.slow.test.ts";
+const MYSQL_TEST = "test/integration/guards/mysql.slow.test.ts";
+const ORMS_TEST = "test/integration/guards/orms.slow.test.ts";
+const POSTGRES_CORE_TEST = "test/integration/guards/postgres.test.ts";
+const HIDDEN_COMMITS_TEST = "test/integration/guards/hidden-commits.slow.test.ts";
+const MONGODB_TEST = "test/integration/guards/mongodb.slow.test.ts";
 
 export const GUARD_BUGS: readonly Bug[] = [
   {
@@ -519,6 +519,6 @@ export const GUARD_BUGS: readonly Bug[] = [
   {
     name: "the guard never raises a mark",
     edits: [edit(MEMORY, "marks.set(key, token);", "marks.set(key, marks.get(key) ?? token);")],
-    caughtBy: byProperty("no stale write is accepted", "test/properties/locks.test.ts"),
+    caughtBy: byProperty("no stale write is accepted", "test/simulation/properties/locks.test.ts"),
   },
 ];

@@ -10,7 +10,7 @@ const QUORUM_LOCKER = "src/core/api/quorum-locker";
 const HELD_LEASE_TEST = "test/unit/core/locker/lease/held-lease.test.ts";
 const SAFE_DEFAULTS_TEST = "test/unit/core/api/safe-defaults.test.ts";
 const DETACHED_LOCK_TEST = "test/unit/core/locker/lease/detached-lock.test.ts";
-const LEASES_PROPERTIES = "test/properties/leases.test.ts";
+const LEASES_PROPERTIES = "test/simulation/properties/leases.test.ts";
 
 const NO_EXPIRED_VERDICT = edit(
   "src/core/protocol/extension",
@@ -181,6 +181,6 @@ export const LEASE_BUGS: readonly Bug[] = [
         "",
       ),
     ],
-    caughtBy: byProperty("a holder is told of its loss", "test/properties/locks.test.ts"),
+    caughtBy: byProperty("a holder is told of its loss", "test/simulation/properties/locks.test.ts"),
   },
 ];

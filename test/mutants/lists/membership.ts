@@ -16,7 +16,7 @@ const TWO_HOLDERS = "the lock has two holders";
 const RAN_TWICE = "the job ran twice within its hold";
 const REFUSED = "DeploymentMismatchError";
 
-const BY_MAINTENANCE = byTest("test/simulation/slow/maintenance.test.ts", "routine maintenance", {
+const BY_MAINTENANCE = byTest("test/simulation/maintenance.slow.test.ts", "routine maintenance", {
   isNightly: true,
 });
 
@@ -286,7 +286,7 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
     edits: [edit(LIST_CHANGE, "isRenamed && hasNewList && old.isRetired", "false")],
     caughtBy: byIncident(
       "a rename is interrupted when all servers but one have their new stamp",
-      "would keep a quorum",
+      "too few of them were reached",
     ),
   },
   {
@@ -485,6 +485,6 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
   {
     name: "a server votes for any list",
     edits: [edit(METADATA, "!isSameList(stamp, list)", "false")],
-    caughtBy: byProperty("a wrong list is refused", "test/properties/lists.test.ts"),
+    caughtBy: byProperty("a wrong list is refused", "test/simulation/properties/lists.test.ts"),
   },
 ];

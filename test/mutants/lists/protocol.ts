@@ -16,10 +16,10 @@ const RELEASE = "src/core/locker/vote/release";
 
 const LATE_GRANTS_TEST = "test/unit/core/locker/vote/late-grants.test.ts";
 const BETWEEN_AWAITS_TEST = "test/unit/core/locker/vote/between-awaits.test.ts";
-const LOCKS_PROPERTIES = "test/properties/locks.test.ts";
-const READS_PROPERTIES = "test/properties/reads.test.ts";
-const LEASES_PROPERTIES = "test/properties/leases.test.ts";
-const EACH_REQUEST_PROPERTIES = "test/properties/slow/each-request.test.ts";
+const LOCKS_PROPERTIES = "test/simulation/properties/locks.test.ts";
+const READS_PROPERTIES = "test/simulation/properties/reads.test.ts";
+const LEASES_PROPERTIES = "test/simulation/properties/leases.test.ts";
+const EACH_REQUEST_PROPERTIES = "test/simulation/properties/each-request.slow.test.ts";
 
 const NO_SECOND_RELEASE = edit(
   REPLICATED_LOCK,

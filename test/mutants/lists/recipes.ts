@@ -110,25 +110,25 @@ export const RECIPE_BUGS: readonly Bug[] = [
     ],
     caughtBy: byProperty(
       "a lease never outlasts its locks",
-      "test/properties/slow/each-request.test.ts",
+      "test/simulation/properties/each-request.slow.test.ts",
       "a leader is asked to stop",
     ),
   },
   {
     name: "a semaphore has one permit too many",
     edits: [edit("src/core/recipes/semaphore", '"permit", count)', '"permit", count + 1)')],
-    caughtBy: byProperty("a lock has one holder", "test/properties/recipes.test.ts"),
+    caughtBy: byProperty("a lock has one holder", "test/simulation/properties/recipes.test.ts"),
   },
   {
     name: "a release ignores the minimum hold",
     edits: [edit("src/core/locker/vote/replicated-lock", "restMs > 0", "false")],
-    caughtBy: byProperty("a minimum hold is kept", "test/properties/locks.test.ts"),
+    caughtBy: byProperty("a minimum hold is kept", "test/simulation/properties/locks.test.ts"),
   },
   {
     name: "a server that has lost a hold grants the key after an ordinary quarantine",
     edits: [
       edit("src/core/protocol/min-hold", "elapsedMs(intactSince, triedAt ?? sentAt) >= lengthMs", "true"),
     ],
-    caughtBy: byProperty("a minimum hold is kept", "test/properties/holds.test.ts"),
+    caughtBy: byProperty("a minimum hold is kept", "test/simulation/properties/holds.test.ts"),
   },
 ];

@@ -29,11 +29,11 @@ export const STORED_FORMAT_BUGS: readonly Bug[] = [
   {
     name: "Format: a Redis lock may have further fields",
     edits: [editString("src/backends/redis/lua", "'^([^|]*|)(%d+)$'", "'^(.*|)(%d+)$'", 2)],
-    caughtBy: byTest("test/stores/redis/scripts.test.ts", "a lock with a further field"),
+    caughtBy: byTest("test/integration/backends/redis/scripts.slow.test.ts", "a lock with a further field"),
   },
   {
     name: "Format: the Redis keys are renamed",
     edits: [edit("src/backends/redis/keys", "`${prefix}:{:`", "`${prefix}:{.`")],
-    caughtBy: byTest("test/stores/format.test.ts", "honors the lock"),
+    caughtBy: byTest("test/integration/backends/format.slow.test.ts", "honors the lock"),
   },
 ];

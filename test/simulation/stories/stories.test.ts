@@ -15,7 +15,7 @@ import type { VoteReport } from "../../../src/core/errors/errors.js";
 import { labelOf } from "../../../src/core/protocol/owner.js";
 import { createVirtualTime, faulty } from "../../../src/testing/index.js";
 import { ANY_DEPLOYMENT, drain } from "../../unit/core/locker/stage.js";
-import { tryWithDetails } from "../../tools/try-with-details.js";
+import { tryWithDetails } from "../../support/try-with-details.js";
 
 const SERVERS = ["red", "blue", "white"];
 /** For the last command of a paragraph, unless a `wait` or a `show` ends it. */

@@ -8,7 +8,7 @@ import { EMPTY_RECORD, type LockRecord } from "../../../src/core/protocol/lock-r
 import type { Store } from "../../../src/core/store/store.js";
 import { readKey, swapKey } from "../../../src/testing/conformance/one-record.js";
 import { openSession } from "../../../src/core/session/session.js";
-import { ALICE, deploymentOf, grant, putInService } from "../../tools/kit.js";
+import { ALICE, deploymentOf, grant, putInService } from "../../support/kit.js";
 
 const READ = { mayLockForMs: undefined };
 const DEPLOYMENT = { clockSkewMs: 0 } as never;

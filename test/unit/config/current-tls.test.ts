@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { currentTls, withTls } from "../../../src/config/current-tls.js";
-import { certificate } from "../../tools/servers/certificates.js";
+import { certificate } from "../../support/servers/certificates.js";
 
 const pairOf = (name: string) => ({
   cert: readFileSync(certificate(`${name}.pem`), "utf8"),

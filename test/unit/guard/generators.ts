@@ -1,7 +1,7 @@
 /** Arguments for the properties of the guards. */
 import { MAX_FENCE } from "../../../src/core/protocol/token.js";
-import { fc } from "../../tools/fast-check.js";
-import { ODD_KEYS } from "../../stores/guard/holders.js";
+import { fc } from "../../support/fast-check.js";
+import { ODD_KEYS } from "../../integration/guards/holders.js";
 
 export const MAX_TOKEN: number = Number(MAX_FENCE);
 

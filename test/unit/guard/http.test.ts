@@ -2,9 +2,9 @@ import { describe, expect, test } from "vitest";
 import { fencingHeaders, fromProblem, leaseFromHeaders, toProblem } from "../../../src/guard/http.js";
 import { isLockLost, StaleTokenError } from "../../../src/index.js";
 import { loseLease } from "../../../src/testing/index.js";
-import { watchedLocker } from "../../stores/guard/ended-lease.js";
-import { testGuardedServer } from "../../stores/guard/http.cases.js";
-import { fc } from "../../tools/fast-check.js";
+import { watchedLocker } from "../../integration/guards/ended-lease.js";
+import { testGuardedServer } from "../../integration/guards/http.cases.js";
+import { fc } from "../../support/fast-check.js";
 import { isTokenText, keys, outcomeOf, textsOf, tokens, tokenTexts } from "./generators.js";
 
 describe("with a plain Request", () => {

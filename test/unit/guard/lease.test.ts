@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { fencingHeaders } from "../../../src/guard/http.js";
 import { checkLeases, endOf, stopOf } from "../../../src/guard/lease.js";
-import { fc } from "../../tools/fast-check.js";
+import { fc } from "../../support/fast-check.js";
 import { startedStage } from "../core/locker/stage.js";
 import { isTokenText, keys, outcomeOf, tokens, tokenTexts } from "./generators.js";
 

@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 import { memoryGuard } from "../../../src/guard/memory.js";
-import { expectEndedLeaseRefused } from "../../stores/guard/ended-lease.js";
-import { expectEveryKeyGuarded } from "../../stores/guard/every-key.js";
-import { fc } from "../../tools/fast-check.js";
+import { expectEndedLeaseRefused } from "../../integration/guards/ended-lease.js";
+import { expectEveryKeyGuarded } from "../../integration/guards/every-key.js";
+import { fc } from "../../support/fast-check.js";
 import { outcomeOf } from "./generators.js";
 
 test("a lease passes unless it has ended or a higher token has passed, and a rejection raises no mark", () => {

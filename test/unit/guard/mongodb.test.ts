@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { mongodbGuard } from "../../../src/guard/mongodb.js";
 import { loseLease } from "../../../src/testing/index.js";
-import { expectEndedLeaseRefused, watchedLocker } from "../../stores/guard/ended-lease.js";
+import { expectEndedLeaseRefused, watchedLocker } from "../../integration/guards/ended-lease.js";
 import { outcomeOf } from "./generators.js";
 
 type Fields = Record<string, number>;

@@ -1,6 +1,6 @@
 import { expect, test, vi } from "vitest";
 import { checkPostgresToken, postgresMarksSchema } from "../../../src/guard/postgres.js";
-import { fc } from "../../tools/fast-check.js";
+import { fc } from "../../support/fast-check.js";
 import { keys, tokens } from "./generators.js";
 
 // Otherwise, two holders with different search paths would each pass the check against their own table.

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { COUNT_LABEL, labeledIn, resultOf, tableIn } from "../../../src/guard/query-result.js";
-import { fc } from "../../tools/fast-check.js";
+import { fc } from "../../support/fast-check.js";
 
 /** Up to four layers of rows, arrays and objects, each with other members too. */
 const layers = fc.array(

@@ -1,6 +1,6 @@
 import { expect, test, vi } from "vitest";
 import { redisGuard, redisMarkKey } from "../../../src/guard/redis.js";
-import { fc } from "../../tools/fast-check.js";
+import { fc } from "../../support/fast-check.js";
 import { keys, MAX_TOKEN, textsOf, tokens } from "./generators.js";
 
 test("doesn't send a guarded script again after an error that leaves its effect unknown", async () => {

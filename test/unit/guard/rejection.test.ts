@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { RolledBackError, StaleTokenError } from "../../../src/core/errors/errors.js";
 import { OldSnapshotError, refuseEndedOrStale, reported } from "../../../src/guard/rejection.js";
 import { loseLease } from "../../../src/testing/index.js";
-import { watchedLocker } from "../../stores/guard/ended-lease.js";
+import { watchedLocker } from "../../integration/guards/ended-lease.js";
 
 test("a rejection that passes through two guards is reported once", async () => {
   const { locker, rejections } = watchedLocker();

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { isOf, layersOf } from "../../../src/guard/server-error.js";
-import { fc } from "../../tools/fast-check.js";
+import { fc } from "../../support/fast-check.js";
 
 test("finds the driver's error inside the wrappers of any ORMs", () => {
   const members = fc.constantFrom("cause", "original", "parent", "driverError", "meta", "driverAdapterError");

@@ -3,7 +3,7 @@ import { mysqlMarksSchema } from "../../../src/guard/mysql.js";
 import { postgresMarksSchema } from "../../../src/guard/postgres.js";
 import { readSqlOptions, refuseAmbiguousTable } from "../../../src/guard/sql-guard.js";
 import { isolationLevelIn } from "../../../src/guard/transaction-options.js";
-import { fc } from "../../tools/fast-check.js";
+import { fc } from "../../support/fast-check.js";
 import { outcomeOf, textsOf } from "./generators.js";
 
 const names = fc.stringMatching(/^[A-Za-z_][\w$]{0,62}$/);

@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import { readMysqlSql } from "../../../src/guard/mysql-sql.js";
 import { readPostgresSql } from "../../../src/guard/postgres-sql.js";
 import type { Sql } from "../../../src/guard/statement-list.js";
-import { fc } from "../../tools/fast-check.js";
+import { fc } from "../../support/fast-check.js";
 import { textsOf } from "./generators.js";
 
 const keywords = ({ statements }: Sql): string =>

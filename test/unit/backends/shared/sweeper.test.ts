@@ -1,5 +1,5 @@
 /**
- * The sweeper on a model of a table, in virtual time. `stores/nightly/cleanup.test.ts` runs it on real
+ * The sweeper on a model of a table, in virtual time. `cleanup.nightly.test.ts` runs it on real
  * servers.
  */
 import { expect, onTestFinished, test, vi } from "vitest";

@@ -7,7 +7,7 @@ import { type KeyReport } from "../../../../src/core/admin/index.js";
 import { faulty } from "../../../../src/testing/index.js";
 import { internalsOf } from "../../../../src/core/locker/internals.js";
 import { startedClient, startedStage, type Stage } from "../locker/stage.js";
-import { tryWithDetails } from "../../../tools/try-with-details.js";
+import { tryWithDetails } from "../../../support/try-with-details.js";
 
 const THIS_PROCESS = `${hostname()}:${process.pid}`.slice(-64);
 

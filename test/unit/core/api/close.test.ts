@@ -2,10 +2,10 @@ import { describe, expect, test, vi } from "vitest";
 import { memory } from "../../../../src/backends/memory.js";
 import type { Backend, CloseOptions, Locker } from "../../../../src/index.js";
 import { BackendError, createLocker } from "../../../../src/index.js";
-import { watchLife } from "../../../tools/watch-life.js";
+import { watchLife } from "../../../support/watch-life.js";
 import { createStage, startedClient, startedStage } from "../locker/stage.js";
 import { faulty } from "../../../../src/testing/index.js";
-import { tryWithDetails } from "../../../tools/try-with-details.js";
+import { tryWithDetails } from "../../../support/try-with-details.js";
 
 describe("close()", () => {
   test("ends a backoff and an attempt in flight with CLOSED", async () => {

@@ -1,7 +1,7 @@
 /** Faults that other lock libraries have or had, with their names in parentheses. */
 import { expect, test } from "vitest";
 import { createStage, startedClient, startedStage } from "../locker/stage.js";
-import { tryWithDetails } from "../../../tools/try-with-details.js";
+import { tryWithDetails } from "../../../support/try-with-details.js";
 
 // An even split (2 of 4, 1 of 2) never settles (redlock).
 test.each([2, 4])("an even split of %i backends ends with one winner, who has all of them", async (n) => {

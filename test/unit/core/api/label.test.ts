@@ -4,7 +4,7 @@ import { describe, expect, test } from "vitest";
 import { createLocker, LockHeldError } from "../../../../src/index.js";
 import { memory } from "../../../../src/backends/memory.js";
 import { startedClient, startedStage, type Client, type Stage } from "../locker/stage.js";
-import { tryWithDetails } from "../../../tools/try-with-details.js";
+import { tryWithDetails } from "../../../support/try-with-details.js";
 
 describe("a label", () => {
   test("is host name and process id by default", async () => {

@@ -5,7 +5,7 @@
 import { describe, expect, test } from "vitest";
 import type { Lease } from "../../../../src/index.js";
 import { startedClient, startedStage, type Client } from "../locker/stage.js";
-import { tryWithDetails } from "../../../tools/try-with-details.js";
+import { tryWithDetails } from "../../../support/try-with-details.js";
 
 type Counts = Client["links"][number]["calls"];
 

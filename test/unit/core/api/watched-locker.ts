@@ -6,9 +6,9 @@ import { createLocker, type Backend } from "../../../../src/index.js";
 import type { Interruption } from "../../../../src/core/locker/time/interruption.js";
 import type { System, Timer } from "../../../../src/core/protocol/time.js";
 import { faulty } from "../../../../src/testing/index.js";
-import { changed } from "../../../tools/vitest/changed.js";
+import { changed } from "../../../support/vitest/changed.js";
 import type { Stage } from "../locker/stage.js";
-import { watchLife } from "../../../tools/watch-life.js";
+import { watchLife } from "../../../support/watch-life.js";
 
 /**
  * All servers are equally far away, so no request is still in flight just because a quorum has already

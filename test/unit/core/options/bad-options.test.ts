@@ -6,7 +6,7 @@ import { createLocker, type Backend, type InvalidOptionError, type Locker } from
 import { DEFAULTS, LIMITS } from "../../../../src/core/options/limits.js";
 import { resolveOptions } from "../../../../src/core/options/locker.js";
 import { createStage, startedStage } from "../locker/stage.js";
-import { tryWithDetails } from "../../../tools/try-with-details.js";
+import { tryWithDetails } from "../../../support/try-with-details.js";
 
 const three = (): readonly Backend[] => [memory(), memory(), memory()];
 

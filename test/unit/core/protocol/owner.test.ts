@@ -1,4 +1,4 @@
-import { fc } from "../../../tools/fast-check.js";
+import { fc } from "../../../support/fast-check.js";
 import { describe, expect, test } from "vitest";
 import {
   minHoldSuffix,

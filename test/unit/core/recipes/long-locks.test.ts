@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import type { Lease, Locker } from "../../../../src/index.js";
 import { startedStage, type Client, type ClientOptions, type Stage } from "../locker/stage.js";
-import { tryWithDetails } from "../../../tools/try-with-details.js";
+import { tryWithDetails } from "../../../support/try-with-details.js";
 
 const MAX_VALIDITY_MS = 30_000;
 const TTL_MS = 120_000;

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import type { LockHeldError, WithLockOptions } from "../../../../src/index.js";
 import { startedClient, startedStage, type Client, type Stage } from "../locker/stage.js";
-import { tryWithDetails } from "../../../tools/try-with-details.js";
+import { tryWithDetails } from "../../../support/try-with-details.js";
 
 const REENTRANT: WithLockOptions = { reentrant: true };
 

@@ -10,7 +10,7 @@ import {
 import { LIMITS } from "../../../../src/core/options/limits.js";
 import { after } from "../../../../src/core/protocol/time.js";
 import { createStage, startedClient, startedStage, type Client, type Stage } from "../locker/stage.js";
-import { tryWithDetails } from "../../../tools/try-with-details.js";
+import { tryWithDetails } from "../../../support/try-with-details.js";
 
 /** How many acquires each link has seen. */
 function acquires({ links }: Client): readonly number[] {

@@ -1,4 +1,7 @@
-/** Locks under Vitest's fake timers. `test/docs/nightly/projects.test.ts` does the same with Jest's. */
+/**
+ * Locks under Vitest's fake timers. `test/package/projects/projects.nightly.test.ts` does the same with
+ * Jest's.
+ */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -9,9 +9,9 @@ import type { Requester } from "../../../../src/core/store/requester.js";
 import { openSession } from "../../../../src/core/session/session.js";
 import type { Store } from "../../../../src/core/store/store.js";
 import { createVirtualTime } from "../../../../src/testing/index.js";
-import { DEPLOYMENT } from "../../../conformance/virtual-context.js";
+import { DEPLOYMENT } from "../../testing/conformance/virtual-context.js";
 import { localBatches, type BatchStyle } from "../../../simulation/batches.js";
-import { ALICE, BOB, proposal, putInService } from "../../../tools/kit.js";
+import { ALICE, BOB, proposal, putInService } from "../../../support/kit.js";
 import { drain } from "../locker/stage.js";
 
 type Sound = ReturnType<typeof localBatches>;

@@ -4,8 +4,8 @@ import { memory } from "../../../../src/backends/memory.js";
 import { HeldLocks } from "../../../../src/core/session/held-locks.js";
 import { openSession } from "../../../../src/core/session/session.js";
 import type { Store } from "../../../../src/core/store/store.js";
-import { DEPLOYMENT } from "../../../conformance/virtual-context.js";
-import { putInService } from "../../../tools/kit.js";
+import { DEPLOYMENT } from "../../testing/conformance/virtual-context.js";
+import { putInService } from "../../../support/kit.js";
 
 const TTL_MS = 1_000;
 

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import type { Backend } from "../../../../src/index.js";
 import { openSession } from "../../../../src/core/session/session.js";
-import { changed } from "../../../tools/vitest/changed.js";
+import { changed } from "../../../support/vitest/changed.js";
 import { ANY_DEPLOYMENT, deploymentOf, startedStage, type Stage } from "../locker/stage.js";
 
 const PAUSE_MS = 65_000;

@@ -4,9 +4,9 @@ import { memory } from "../../../../src/backends/memory.js";
 import { BackendError } from "../../../../src/core/errors/errors.js";
 import type { BackendSession } from "../../../../src/core/store/backend.js";
 import { openSession } from "../../../../src/core/session/session.js";
-import { DEPLOYMENT } from "../../../conformance/virtual-context.js";
+import { DEPLOYMENT } from "../../testing/conformance/virtual-context.js";
 import { localBatches } from "../../../simulation/batches.js";
-import { ALICE, grant, putInService } from "../../../tools/kit.js";
+import { ALICE, grant, putInService } from "../../../support/kit.js";
 
 /** Every kind of request, alone and in a batch. `round` makes the names new. */
 async function useEverything(session: BackendSession, round: number): Promise<void> {

@@ -5,8 +5,8 @@ import { MAX_RESERVED_MS } from "../../../../src/core/protocol/key-queue.js";
 import { openSession } from "../../../../src/core/session/session.js";
 import type { Store } from "../../../../src/core/store/store.js";
 import { readKey } from "../../../../src/testing/conformance/one-record.js";
-import { DEPLOYMENT } from "../../../conformance/virtual-context.js";
-import { ALICE, BOB, putInService } from "../../../tools/kit.js";
+import { DEPLOYMENT } from "../../testing/conformance/virtual-context.js";
+import { ALICE, BOB, putInService } from "../../../support/kit.js";
 
 const LOCK = { key: "k", owner: ALICE, ttlMs: 10_000, proposal: 1n };
 const TICKET = { id: "1", since: 1n, waitsMs: 10_000 };

@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 import { memory } from "../../../../src/backends/memory.js";
 import { createLocker, type Backend } from "../../../../src/index.js";
 import { createVirtualTime } from "../../../../src/testing/index.js";
-import { changed } from "../../../tools/vitest/changed.js";
+import { changed } from "../../../support/vitest/changed.js";
 import { drain } from "../locker/stage.js";
 
 const SKEW_MS = 400;

@@ -5,7 +5,7 @@ import { createMetricsExporter } from "../../../../src/integrations/prometheus.j
 import { MAX_GROUPS } from "../../../../src/integrations/telemetry/groups.js";
 import { createStage, startedClient, startedStage, type Client } from "../../core/locker/stage.js";
 import { createSdk, seriesOf, type Series } from "./collected.js";
-import { tryWithDetails } from "../../../tools/try-with-details.js";
+import { tryWithDetails } from "../../../support/try-with-details.js";
 import { OBSERVE } from "../../../../src/core/locker/report/events.js";
 
 const ACQUIRED = "dlock_lock_acquired_total";

@@ -10,7 +10,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { instrumentLocker } from "../../../../src/integrations/opentelemetry.js";
 import { traceWith } from "../../../../src/integrations/telemetry/trace-with.js";
 import { createStage, startedClient, startedStage, type Client } from "../../core/locker/stage.js";
-import { tryWithDetails } from "../../../tools/try-with-details.js";
+import { tryWithDetails } from "../../../support/try-with-details.js";
 
 beforeAll(() => {
   context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable());

@@ -7,7 +7,7 @@ import { memory } from "../../../../src/backends/memory.js";
 import { createDashboard, type DashboardOptions } from "../../../../src/operator/dashboard/index.js";
 import { createLocker } from "../../../../src/index.js";
 import { faulty } from "../../../../src/testing/index.js";
-import { send } from "../../../tools/dashboard-client.js";
+import { send } from "../../../support/dashboard-client.js";
 import { useVirtualProcess } from "../../core/locker/virtual-process.js";
 
 async function serve(listener: RequestListener): Promise<URL> {

@@ -5,7 +5,7 @@
 import { describe, expect, test } from "vitest";
 import { createMetricsExporter } from "../../../../../src/integrations/prometheus.js";
 import { expectedVotes } from "../../../../../src/operator/diagnosis/outage.js";
-import { fc } from "../../../../tools/fast-check.js";
+import { fc } from "../../../../support/fast-check.js";
 import { AILMENTS, makeAiling } from "../ailing-backend.js";
 import { createStage, startedClient, wipe } from "../stage.js";
 

@@ -2,8 +2,8 @@
 import { inspect } from "node:util";
 import { describe, expect, test } from "vitest";
 import type { Lease } from "../../../../../src/index.js";
-import { fc } from "../../../../tools/fast-check.js";
-import { BOB } from "../../../../tools/kit.js";
+import { fc } from "../../../../support/fast-check.js";
+import { BOB } from "../../../../support/kit.js";
 import { createStage, startedClient, startedStage, type ClientOptions } from "../stage.js";
 
 const TTL_MS = 20_000;

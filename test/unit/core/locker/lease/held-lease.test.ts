@@ -3,8 +3,8 @@ import { describe, expect, test } from "vitest";
 import { noop } from "../../../../../src/backends/noop.js";
 import { createLocker, type Lease, type LeaseLostError, type Locker } from "../../../../../src/index.js";
 import { createStage, startedClient, startedStage, type Stage, wipe } from "../stage.js";
-import { tryWithDetails } from "../../../../tools/try-with-details.js";
-import { heldBehind } from "../../../../tools/held-lease.js";
+import { tryWithDetails } from "../../../../support/try-with-details.js";
+import { heldBehind } from "../../../../support/held-lease.js";
 
 /** When the signal aborted, in true time. Undefined until it does. */
 function abortedAt(stage: Stage, lease: Lease): () => number | undefined {

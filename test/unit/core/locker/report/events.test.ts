@@ -3,7 +3,7 @@ import type { Logger } from "../../../../../src/index.js";
 import type { LockerEventName } from "../../../../../src/core/locker/report/events.js";
 import { secretOf } from "../../../../../src/core/protocol/owner.js";
 import { createStage, startedClient, startedStage } from "../stage.js";
-import { tryWithDetails } from "../../../../tools/try-with-details.js";
+import { tryWithDetails } from "../../../../support/try-with-details.js";
 
 interface Line {
   readonly level: string;

@@ -2,8 +2,8 @@ import { describe, expect, test } from "vitest";
 import { BackendError } from "../../../../../src/core/errors/errors.js";
 import type { NetworkDelay } from "../../../../../src/testing/index.js";
 import { createStage, startedClient, startedStage } from "../stage.js";
-import { tryWithDetails } from "../../../../tools/try-with-details.js";
-import { heldBehind } from "../../../../tools/held-lease.js";
+import { tryWithDetails } from "../../../../support/try-with-details.js";
+import { heldBehind } from "../../../../support/held-lease.js";
 
 const SLOW: NetworkDelay = { toMs: [300, 300], backMs: [5, 5] };
 const QUICK: NetworkDelay = { toMs: [5, 5], backMs: [5, 5] };

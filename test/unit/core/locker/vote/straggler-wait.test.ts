@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { createLocker } from "../../../../../src/index.js";
 import { createStage, startedClient, startedStage } from "../stage.js";
-import { tryWithDetails } from "../../../../tools/try-with-details.js";
+import { tryWithDetails } from "../../../../support/try-with-details.js";
 
 test.each([1_000, 10_000, 60_000])(
   "a wait of the default length outlives the crash of a holder with a TTL of %i ms",

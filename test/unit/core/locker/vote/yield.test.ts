@@ -4,7 +4,7 @@
  */
 import { describe, expect, test } from "vitest";
 import { startedStage, type Client, type Stage } from "../stage.js";
-import { tryWithDetails } from "../../../../tools/try-with-details.js";
+import { tryWithDetails } from "../../../../support/try-with-details.js";
 
 const delay = (roundTripMs: number): { toMs: [number, number]; backMs: [number, number] } => ({
   toMs: [roundTripMs / 2, roundTripMs / 2],

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { QuorumLockError, type LockHeldError } from "../../../../../src/index.js";
 import { createStage, startedClient, startedStage, type Client, type Stage } from "../stage.js";
-import { tryWithDetails } from "../../../../tools/try-with-details.js";
+import { tryWithDetails } from "../../../../support/try-with-details.js";
 
 const DELAY = { toMs: [1, 1], backMs: [1, 1] } as const;
 const FAR = { toMs: [4, 5], backMs: [4, 5] } as const;

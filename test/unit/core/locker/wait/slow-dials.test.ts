@@ -7,7 +7,7 @@ import type { Backend } from "../../../../../src/core/store/backend.js";
 import type { ConnectionState } from "../../../../../src/core/store/connectivity.js";
 import { faulty } from "../../../../../src/testing/index.js";
 import { createStage, startedClient, type Stage } from "../stage.js";
-import { tryWithDetails } from "../../../../tools/try-with-details.js";
+import { tryWithDetails } from "../../../../support/try-with-details.js";
 
 const CONNECT_TIMEOUT_MS = 10_000;
 const NEVER = Infinity;

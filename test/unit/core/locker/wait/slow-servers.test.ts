@@ -1,5 +1,5 @@
 /**
- * How long calls and leases wait for a slow server. The worlds of `simulation/slow/slowdowns.test.ts` add
+ * How long calls and leases wait for a slow server. The worlds of `simulation/slowdowns.slow.test.ts` add
  * load.
  */
 import { describe, expect, test } from "vitest";

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import type { FaultyBackend } from "../../../../../src/testing/index.js";
 import { startedClient, startedStage, type Client, type Stage } from "../stage.js";
-import { tryWithDetails } from "../../../../tools/try-with-details.js";
+import { tryWithDetails } from "../../../../support/try-with-details.js";
 
 test("a vote that stays split is reported as contention, not as a held lock", async () => {
   const { stage, locker } = await startedStage();

@@ -16,7 +16,7 @@ import type { Endpoint } from "../../../../../src/core/locker/endpoint/endpoint.
 import type { LostAttempt } from "../../../../../src/core/locker/vote/outcome.js";
 import { createVirtualTime, faulty } from "../../../../../src/testing/index.js";
 import { ANY_DEPLOYMENT, createStage, drain, startedClient } from "../stage.js";
-import { captureWarnings } from "../../../../tools/capture-warnings.js";
+import { captureWarnings } from "../../../../support/capture-warnings.js";
 
 const TICKETS = 12;
 

@@ -7,8 +7,8 @@ import { memory } from "../../../../../src/backends/memory.js";
 import { mongodb } from "../../../../../src/backends/mongodb.js";
 import { redis } from "../../../../../src/backends/redis.js";
 import { useVirtualProcess } from "../virtual-process.js";
-import { captureWarnings } from "../../../../tools/capture-warnings.js";
-import { eventually } from "../../../../tools/kit.js";
+import { captureWarnings } from "../../../../support/capture-warnings.js";
+import { eventually } from "../../../../support/kit.js";
 
 const LIMIT = { limitMs: 60_000 };
 

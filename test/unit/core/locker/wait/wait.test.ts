@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import type { Locker } from "../../../../../src/index.js";
 import { startedStage } from "../stage.js";
-import { tryWithDetails } from "../../../../tools/try-with-details.js";
+import { tryWithDetails } from "../../../../support/try-with-details.js";
 
 const DEFAULTS = { ttlMs: undefined, waitMs: undefined, maxValidityMs: undefined } as const;
 const QUARANTINE_MS = 32_304;

@@ -1,7 +1,7 @@
 /**
  * Generates the options of `quorum-lock run`, the behaviour of its command, and what goes wrong meanwhile.
  */
-import { fc } from "../../../../tools/fast-check.js";
+import { fc } from "../../../../support/fast-check.js";
 
 export type Scenario = typeof scenario extends fc.Arbitrary<infer Generated> ? Generated : never;
 export type Behaviour = Scenario["command"];

@@ -1,0 +1,3 @@
+import { describeCoreCases } from "../every/conformance.js";
+
+await describeCoreCases("memcached");

@@ -1,0 +1,44 @@
+/** The docs must claim exactly the servers that the tests run against. */
+import { expect, test } from "vitest";
+import { isCi, resolveServer, type ServerName } from "../../../scripts/servers.mjs";
+import { TESTED_SERVERS } from "../../../scripts/tested-versions.mjs";
+import { allStores } from "../../integration/backends/every/store.js";
+
+/** The name of each product in the docs, by the first word of its server name. */
+const PRODUCTS: Readonly<Record<string, string>> = {
+  redis: "Redis",
+  valkey: "Valkey",
+  postgres: "PostgreSQL",
+  pgbouncer: "PgBouncer",
+  mysql: "MySQL",
+  mariadb: "MariaDB",
+  etcd: "etcd",
+  memcached: "memcached",
+  consul: "Consul",
+  zookeeper: "ZooKeeper",
+  mongodb: "MongoDB",
+};
+
+/** Undefined if the server is missing. */
+async function versionOf(server: ServerName): Promise<string | undefined> {
+  const found = await resolveServer(server);
+  return "missing" in found ? undefined : `${PRODUCTS[server.replace(/-.*/, "")]} ${found.version}`;
+}
+
+const stores = await allStores();
+const kinds = new Set(stores.filter(({ server }) => server !== undefined).map(({ kind }) => kind));
+
+test.for([...kinds])(
+  "the docs list the versions of %s that are tested, and no others",
+  async (kind, { skip }) => {
+    const servers = new Set(stores.flatMap((store) => (store.kind === kind ? (store.server ?? []) : [])));
+    const tested = await Promise.all([...servers].map(versionOf));
+    skip(tested.includes(undefined) && !isCi(), "a server is missing");
+
+    const claimed = TESTED_SERVERS[kind as keyof typeof TESTED_SERVERS].versions;
+    const asClaimed = tested.map(
+      (full) => claimed.find((short) => `${full}.`.startsWith(`${short}.`)) ?? full,
+    );
+    expect(new Set(asClaimed)).toEqual(new Set(claimed));
+  },
+);

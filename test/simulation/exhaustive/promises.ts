@@ -1,0 +1,103 @@
+/** What the stamp rules promise, as questions about one state. */
+import { expect, test } from "vitest";
+import { changeVerdict, resolveChange } from "../../../src/core/protocol/list-change.js";
+import {
+  changedServers,
+  listOf,
+  search,
+  foundStampOf,
+  votersOf,
+  writesOf,
+  type Bounds,
+  type World,
+} from "./search.js";
+
+export function hasTwoHolders(world: World, bounds: Bounds): boolean {
+  const lists = world.running.map((list) => listOf(list, bounds));
+  return world.isHeld && lists.some((list) => votersOf(world, list).length >= list.quorum);
+}
+
+/** While all lists agree, a new client that hears every server must make progress with the blank ones. */
+function needsOperator(world: World, bounds: Bounds): boolean {
+  const { list } = bounds;
+  if (world.running.length > 1 || world.hasChangeBegun) return false;
+  const seen = list.split("").map((name) => foundStampOf(world, bounds, list, name));
+  const writes = writesOf(world, bounds, { list, remembers: false, previous: seen }, seen);
+  return seen.some(({ kind }) => kind === "blank") && (writes === "read-again" || writes.length === 0);
+}
+
+/** A removed server that is blank may need the operator's confirmation, once no stamp names it. */
+function cannotRepeatChange(world: World, bounds: Bounds): boolean {
+  const servers = changedServers(world, bounds, []);
+  const removesBlank = servers.some(({ isRemoved, stamp }) => isRemoved && stamp === undefined);
+  if (!world.hasChangeBegun || removesBlank) return false;
+  const next = listOf(bounds.changeTo ?? "", bounds);
+  const { kind } = changeVerdict(servers, next, { othersAreStopped: false });
+  return kind !== "ready" && kind !== "unchanged";
+}
+
+/** The verdict on a change back to the first list that reaches only these servers. */
+function mayMoveBack(world: World, bounds: Bounds, reached: readonly string[], isRenaming: boolean): boolean {
+  const found = reached.map((address) => ({
+    address,
+    isRemoved: !bounds.list.includes(address),
+    hasReplied: true,
+    stamp: world.servers[address]?.stamp,
+    hasSameDurability: true,
+  }));
+  const first = listOf(bounds.list, bounds);
+  const { kind } = changeVerdict(resolveChange(found, first, { isRenaming }), first, {
+    othersAreStopped: false,
+  });
+  return kind === "ready" || kind === "unchanged";
+}
+
+/**
+ * An operator moves back, and forgets `--remove`. Assumption A6 excepts a loss of data, and a change that was
+ * interrupted before it had stamped the servers that both lists share.
+ */
+function leavesNewListRunning(world: World, bounds: Bounds): boolean {
+  const { list, changeTo, isRenaming = false } = bounds;
+  if (changeTo === undefined || isRenaming || world.losses > 0) return false;
+  const shared = list.split("").filter((name) => changeTo.includes(name));
+  if (shared.some((name) => world.servers[name]?.stamp?.isRetired === true)) return false;
+
+  const next = listOf(changeTo, bounds);
+  const unreached = votersOf(world, next).filter((name) => !list.includes(name));
+  if (!world.running.includes(changeTo) || unreached.length < next.quorum) return false;
+  return [false, true].some((renames) => mayMoveBack(world, bounds, list.split(""), renames));
+}
+
+/**
+ * With every server named, a move back needs no confirmation, however far the change has got. A copy that
+ * still has the first list's stamp is refused for its id.
+ */
+function cannotMoveBack(world: World, bounds: Bounds): boolean {
+  const names = Object.keys(world.servers);
+  const hasBlank = Object.values(world.servers).some(({ stamp }) => stamp === undefined);
+  if (!world.hasChangeBegun || hasBlank || bounds.isRenaming === true || bounds.copies !== undefined)
+    return false;
+  return !mayMoveBack(world, bounds, names, false);
+}
+
+const PROMISES = {
+  "two holders": hasTwoHolders,
+  "a restart needs an operator": needsOperator,
+  "a change can't be repeated": cannotRepeatChange,
+  "a move back leaves the new list running": leavesNewListRunning,
+  "a change can't be undone": cannotMoveBack,
+};
+
+/** Registers one test for each of the bounds. A failure shows a shortest history that breaks a promise. */
+export function itKeepsThePromises(all: readonly Bounds[]): void {
+  test.for(all)("a lock has one holder, and nothing gets stuck: %j", (bounds) => {
+    let broken: string | undefined;
+    const { states, history } = search(bounds, (world) => {
+      [broken] = Object.entries(PROMISES).find(([, isBroken]) => isBroken(world, bounds)) ?? [];
+      return broken !== undefined;
+    });
+
+    expect({ broken, history }).toEqual({ broken: undefined, history: undefined });
+    process.stdout.write(`figure: ${JSON.stringify(bounds)}: ${states} states\n`);
+  });
+}

@@ -1,3 +1,0 @@
-import { describeCoreCases } from "../../every/conformance.js";
-
-await describeCoreCases("memcached");
