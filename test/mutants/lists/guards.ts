@@ -13,6 +13,7 @@ const POSTGRES_SQL = "src/guard/postgres-sql";
 const MYSQL_SQL = "src/guard/mysql-sql";
 const MONGODB = "src/guard/mongodb";
 
+const MEMORY_UNIT_TEST = "test/unit/guard/memory.test.ts";
 const MEMORY_TEST = "test/integration/guards/memory.slow.test.ts";
 const HTTP_TEST = "test/integration/guards/http.slow.test.ts";
 const REDIS_TEST = "test/integration/guards/redis.slow.test.ts";
@@ -32,12 +33,12 @@ export const GUARD_BUGS: readonly Bug[] = [
   {
     name: "memoryGuard: an ended lease passes",
     edits: [edit(MEMORY, "refuseEnded(lease, leases[0].key);", "")],
-    caughtBy: byTest(MEMORY_TEST, "refuses a lease that has ended"),
+    caughtBy: byTest(MEMORY_UNIT_TEST, "refuses a lease that has ended"),
   },
   {
     name: "memoryGuard: only the first two keys are checked",
     edits: [edit(MEMORY, "of leases) { const highest", "of leases.slice(0, 2)) { const highest")],
-    caughtBy: byTest(MEMORY_TEST, "checks every key of a lease on five"),
+    caughtBy: byTest(MEMORY_UNIT_TEST, "checks every key of a lease on five"),
   },
   {
     name: "memoryGuard: a stale token passes",
