@@ -114,7 +114,7 @@ export const FEATURES: readonly { readonly name: string; readonly files: Files; 
     files: {
       "core/recipes": "*",
       "core/protocol": "min-hold job-state",
-      "core/locker/wait": "local-queue wait",
+      "core/locker/wait": "local-queue next-step tries wait",
       "core/locker/lease": "detached-lock long-ttl several-keys",
       "core/runtime": "async-context",
     },
