@@ -1,5 +1,7 @@
 // Preload this to run a command in virtual time: the clocks stand still until it has nothing left to do, and
 // then jump to its next timer. With TIME_STANDS_STILL, they never move.
+import nodeTimers from "node:timers";
+
 const startedMs = Date.now();
 const timers = new Set();
 let nowMs = 0;
@@ -15,6 +17,8 @@ globalThis.setTimeout = (run, delayMs = 0) => {
   timers.add(timer);
   return timer;
 };
+// The library takes its timers from there.
+Object.assign(nodeTimers, { setTimeout, clearTimeout });
 
 if (process.env.TIME_STANDS_STILL !== undefined) setInterval(() => undefined, 60_000);
 process.on("beforeExit", () => {
