@@ -140,7 +140,9 @@ await describeWithServer("redis-6", "quorum-lock run on servers that are too old
     const run = cli(runArgs(servers, "--key k --wait 5s", ["true"]));
     expect(await run.exited).toBe(69);
     const reason = "the server is too old: upgrade to Redis 6 or later, or to Valkey";
-    const named = servers.filter(({ port }) => new RegExp(`:${port}[^;]*: ${reason}`).test(run.stderr()));
+    const named = servers.filter(({ port }) =>
+      new RegExp(`:${port}[^;]* failed \\(${reason}`).test(run.stderr()),
+    );
     expect(named.length, run.stderr()).toBeGreaterThanOrEqual(2);
   });
 });
