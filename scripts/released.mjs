@@ -8,7 +8,7 @@ import { placeFolder, withScratch } from "./servers/place-folder.mjs";
 import { runBounded } from "./servers/run-bounded.mjs";
 
 /** Change this after each release. */
-const RELEASED_COMMIT = "b4426740f3745da51d087f5ea53c8c905fa30af1";
+const RELEASED_COMMIT = "2acdf6c018201583e0bc4c84ce28f56024fdfb7a";
 
 const ROOT = fileURLToPath(new URL("..", import.meta.url));
 const CACHE = join(ROOT, ".cache/released");
