@@ -11,6 +11,7 @@ export const CASES = {
   mixedOperations: { file: "mixed", about: "acquire, extend and release on Redis, etcd and memcached" },
   mixedQuorum: { file: "mixed", about: "those three as one quorum, healthy and with each one down" },
   slowdowns: { file: "slowdowns", about: "slow commits and slow networks (needs Linux and a C compiler)" },
+  overload: { file: "overload", about: "ten and a hundred hosts on an overloaded server, in virtual time" },
   costs: { file: "costs", about: "an idle spell, held leases on the mixed quorum, promise hooks" },
   storage: { file: "storage", about: "the bytes that a lock leaves on Redis, etcd and memcached" },
   guards: { file: "guards", about: "what a fencing guard adds to a write" },

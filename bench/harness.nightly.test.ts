@@ -139,6 +139,7 @@ await describeWithServer("redis-7", "on Redis", () => {
     const run = bench(stamped, "--rate 20 --duration 2s");
     expect(await run.exited, run.stderr()).toBe(0);
     expect(run.stdout()).toMatch(/This process +busy \d+% of the time/);
+    expect(run.stdout()).toMatch(/Its CPU time +[\d.]+ ms per lock/);
     expect(run.stdout()).not.toContain("bottleneck");
   });
 
@@ -154,6 +155,8 @@ await describeWithServer("redis-7", "on Redis", () => {
     const report = await reportOf(bench([], `--backend ${url} ${load} --json`));
     expect(report.waitMs.p50).toBeGreaterThan(100);
     expect(report.host.isBottleneck).toBe(false);
+    // Waiting for the server takes no CPU time.
+    expect(report.host.cpuMsPerLock).toSatisfy((ms: number) => ms > 0 && ms < 100);
   });
 
   test("keeps calls arriving up to a limit, and leaves no lock after Ctrl-C", async ({ bench, stamped }) => {

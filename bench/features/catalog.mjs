@@ -21,7 +21,7 @@ import { scanEverywhere, setEverywhere } from "./bare.mjs";
  * `ours` and `theirs` prepare the servers, in that order, and resolve to the operation that is timed. It
  * rejects unless it has the outcome that the feature's name says. `rival` is a library if `newPeer` is used.
  * @typedef {(scene: Scene) => Promise<() => Promise<unknown>>} Side
- * @typedef {{ size: number, unit: string, rival: string, needsPostgres?: true,
+ * @typedef {{ size: number, unit: string, rival: string, needsPostgres?: true, pipelinesTheirs?: true,
  *   ours: Side, theirs: Side }} Feature
  */
 
@@ -32,7 +32,11 @@ const INCREMENT = "return redis.call('INCR', KEYS[1])";
 /** Outlasts a measurement. */
 const LONG_MS = 600_000;
 
-const CALLS = { size: 10, unit: "calls at once" };
+/**
+ * Without ioredis's pipelining, each of their commands is a write to a socket. Their time would then depend
+ * on how the kernel schedules the servers, and could double from one round to the next.
+ */
+const CALLS = { size: 10, unit: "calls at once", pipelinesTheirs: true };
 const KEYS = { size: 10, unit: "keys" };
 const PERMITS = { size: 10, unit: "permits" };
 const LOCKS = { size: 1_000, unit: "locks" };

@@ -12,7 +12,8 @@ let operation;
 
 serve({
   async open({ feature, side, library, size, urls, postgresUrl }) {
-    const clients = urls.map((url) => new Redis(url));
+    const enableAutoPipelining = side === "theirs" && FEATURES[feature].pipelinesTheirs === true;
+    const clients = urls.map((url) => new Redis(url, { enableAutoPipelining }));
     operation = await FEATURES[feature][side]({
       size,
       urls,

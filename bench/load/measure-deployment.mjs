@@ -124,7 +124,7 @@ async function measure(lockers, plan) {
     overlaps,
     staleTokens,
     servers: servers.report(),
-    host: host.report(),
+    host: host.report(granted),
   };
 }
 

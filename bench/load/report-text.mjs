@@ -24,6 +24,7 @@ export function reportText(report) {
     ["Refused calls", refused === 0 ? "0" : `${refused} (${reasons.join(", ")})`],
     ["Lost leases", `${report.lost}`],
     ["This process", `busy ${host.busyPercent}% of the time`],
+    ["Its CPU time", host.cpuMsPerLock === null ? "–" : `${host.cpuMsPerLock} ms per lock`],
   ];
   const times = [
     ["Milliseconds", ...Object.keys(waitMs), "samples"],

@@ -1,5 +1,6 @@
-/** Tells whether this host limited a run, rather than the servers. */
+/** What a run has cost this host, and whether the host limited it, rather than the servers. */
 import { performance } from "node:perf_hooks";
+import { rounded } from "../figures.mjs";
 
 /**
  * A process that waits for slow servers is idle. One that is this busy hardly waits for them at all, so calls
@@ -13,6 +14,7 @@ const SATURATED_PERCENT = 90;
  */
 export function watchHost(durationMs) {
   const atStart = performance.eventLoopUtilization();
+  const cpuAtStart = process.cpuUsage();
   const busyPercentSoFar = () => Math.round(100 * performance.eventLoopUtilization(atStart).utilization);
 
   // After the duration, the process mostly waits for the last locks, which would hide how busy it was.
@@ -20,10 +22,13 @@ export function watchHost(durationMs) {
   const timer = setTimeout(() => (busyPercentAtEnd = busyPercentSoFar()), durationMs);
 
   return {
-    report() {
+    /** The CPU time covers all threads, and the calls that got no lock. It is null without any lock. */
+    report(locks) {
       clearTimeout(timer);
       const busyPercent = busyPercentAtEnd ?? busyPercentSoFar();
-      return { busyPercent, isBottleneck: busyPercent >= SATURATED_PERCENT };
+      const { user, system } = process.cpuUsage(cpuAtStart);
+      const cpuMsPerLock = locks === 0 ? null : rounded((user + system) / 1_000 / locks);
+      return { busyPercent, cpuMsPerLock, isBottleneck: busyPercent >= SATURATED_PERCENT };
     },
   };
 }
