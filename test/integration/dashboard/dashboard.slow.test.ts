@@ -57,6 +57,11 @@ test("without a quorum, it shows the last known holder, and what to do after a r
   await pageWith(url, "What to do:</b> run quorum-lock check");
   await cli(["check", "--backend", urls.join()]).exited;
   await pageWith(url, "the quarantine ends automatically");
+
+  for (const server of servers) await server.kill();
+  await Promise.all(servers.map((server) => server.restart("lost")));
+  const allBlank = await pageWith(url, "What to do:</b> after a restart, wait");
+  expect(allBlank).toMatch(/What to do:<\/b>[^<]{1,90}<a [^>]*href="#backends"/);
 });
 
 test("Ctrl-C stops it quietly", async ({ cli, folder }) => {

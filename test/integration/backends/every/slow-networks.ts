@@ -99,7 +99,8 @@ export function itLocksOverSlowNetworks(
       timed(locker.acquire(freshKey(), { waitMs: 500, signal: AbortSignal.timeout(2_500) })),
       timed(tryWithDetails(locker, freshKey(), { signal: AbortSignal.timeout(1_500) })),
     ]);
-    expect([waited.error, aborted.error]).toMatchObject([{ code: "ABORTED" }, { code: "ABORTED" }]);
+    for (const { error } of [waited, aborted])
+      expect(error, String(error)).toMatchObject({ code: "ABORTED" });
     expect(Math.max(waited.ms, aborted.ms)).toBeLessThan(IN_TIME_MS);
 
     await locker.close();
