@@ -54,9 +54,17 @@ export function testIsolationLevels(driver: Driver, urlOf: () => string): void {
 
   describe.for(LEVELS)("at %s", (isolationLevel) => {
     const options = { isolationLevel };
-    // PostgreSQL takes the snapshot before the guard's statement starts to wait.
-    const failsAfterWait = !isMysql && ["repeatable read", "serializable"].includes(isolationLevel);
-    const SERIALIZATION_FAILURE = { code: "40001", severity: "ERROR" };
+
+    /** The driver's error, if the server takes the snapshot before the guard's statement starts to wait. */
+    async function failureAfterWait(observer: Pool): Promise<object | undefined> {
+      const hasSnapshot = isolationLevel === "serializable" || isolationLevel === "repeatable read";
+      if (!isMysql) return hasSnapshot ? { code: "40001", severity: "ERROR" } : undefined;
+
+      // It is on by default since MariaDB 11.6.
+      const variable = "SHOW VARIABLES WHERE Variable_name = 'innodb_snapshot_isolation' AND Value = 'ON'";
+      const checksSnapshots = ((await observer.rows(variable)) as unknown[]).length > 0;
+      return checksSnapshots && isolationLevel === "serializable" ? { errno: 1020 } : undefined;
+    }
 
     /** Starts `second` while a transaction with the token 34 is open, and then commits that one. */
     async function behindCommit<T>(
@@ -96,7 +104,7 @@ export function testIsolationLevels(driver: Driver, urlOf: () => string): void {
         settled(stage.pool.guard().transaction({ key: stage.key, token: 33 }, options, callback));
 
       const stale = { code: "STALE_TOKEN", highest: 34 };
-      expect(await behindCommit(stage, run)).toMatchObject(failsAfterWait ? SERIALIZATION_FAILURE : stale);
+      expect(await behindCommit(stage, run)).toMatchObject((await failureAfterWait(stage.observer)) ?? stale);
       expect(await run()).toMatchObject(stale);
     });
 
@@ -105,7 +113,7 @@ export function testIsolationLevels(driver: Driver, urlOf: () => string): void {
       const run = () => stage.pool.guard().transaction({ key: stage.key, token: 35 }, options, stage.paid);
 
       const outcome = await behindCommit(stage, () => run().catch((error: unknown) => error));
-      expect(outcome).toMatchObject(failsAfterWait ? SERIALIZATION_FAILURE : [1]);
+      expect(outcome).toMatchObject((await failureAfterWait(stage.observer)) ?? [1]);
       expect(await run()).toEqual([1]);
     });
   });
