@@ -44,12 +44,16 @@ export function testIsolationLevels(driver: Driver, urlOf: () => string): void {
     return String(row?.["level"]).toLowerCase();
   }
 
-  /** Resolves once a guard's statement runs, which then waits for the mark. */
-  async function untilWaiting(observer: Pool): Promise<void> {
-    const sql = isMysql
-      ? "SELECT 1 FROM information_schema.PROCESSLIST WHERE INFO LIKE '%ON DUPLICATE KEY%' AND ID <> CONNECTION_ID()"
-      : "SELECT 1 FROM pg_stat_activity WHERE wait_event_type = 'Lock'";
-    await eventually("a guard waits", async () => ((await observer.rows(sql)) as unknown[]).length > 0);
+  /**
+   * Resolves once a guard's statement runs, which then waits for the mark. On PostgreSQL, the open
+   * transaction asks, because a pooler may have no third connection.
+   */
+  async function untilWaiting(tx: Tx, observer: Pool): Promise<void> {
+    const onMysql =
+      "SELECT 1 FROM information_schema.PROCESSLIST WHERE INFO LIKE '%ON DUPLICATE KEY%' AND ID <> CONNECTION_ID()";
+    const waiters = (): Promise<unknown> =>
+      isMysql ? observer.rows(onMysql) : rowsOf(tx, "SELECT 1 FROM pg_locks WHERE NOT granted");
+    await eventually("a guard waits", async () => ((await waiters()) as unknown[]).length > 0);
   }
 
   describe.for(LEVELS)("at %s", (isolationLevel) => {
@@ -75,7 +79,7 @@ export function testIsolationLevels(driver: Driver, urlOf: () => string): void {
       const first = other.guard().transaction({ key, token: 34 }, options, async (tx) => {
         await tx.query(pay(1));
         hasPaid = true;
-        await untilWaiting(observer);
+        await untilWaiting(tx, observer);
       });
       await eventually("the first has paid", async () => hasPaid);
       const [, result] = await Promise.all([first, second()]);
