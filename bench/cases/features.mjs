@@ -6,8 +6,10 @@ import { OURS } from "../libraries.mjs";
 import { compare } from "../measure.mjs";
 
 const GROWTH = 10;
-const WARM_UP_MS = 1_000;
-const TURN_MS = 100;
+/** On a slow machine, V8 is still optimizing after one second. */
+const WARM_UP_MS = 2_500;
+/** Long enough to include garbage collections in every turn. */
+const TURN_MS = 200;
 const ROUNDS = 5;
 
 /** @param {import("../tools.mjs").Tools} tools @returns {Promise<import("../tools.mjs").Table>} */
