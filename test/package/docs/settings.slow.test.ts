@@ -52,7 +52,6 @@ test("every variable that a page or an example names is a setting", () => {
     (textOf(file).match(/\bQUORUM_LOCK_\w+/g) ?? []).filter(isUnknown).map((name) => `${file}: ${name}`),
   );
 
-  // The reference names this one to say that it is refused.
-  expect(unknown).toEqual(["docs/reference/configuration.md: QUORUM_LOCK_PREFIX"]);
+  expect(unknown).toEqual([]);
   expect(["QUORUM_LOCK_TTL", "QUORUM_LOCK_TLL"].filter(isUnknown)).toEqual(["QUORUM_LOCK_TLL"]);
 });
