@@ -121,11 +121,6 @@ const WRONG_FOR_OPERATORS: typeof WRONG = [
   [["list", "--limit", "1e3", ...ONE], /^option --limit must be a whole number .*; got "1e3"$/],
   [["release", "k", ...ONE], /^required option '--force' not specified$/],
   [["release", "--force", ...ONE], /^missing required argument 'KEY'/],
-  [
-    ["release", "x", "--force", "--yes", ...ONE],
-    /ECONNREFUSED.*retry once they respond/,
-    EXIT.unavailable.code,
-  ],
   [["release", "k", "--force", "--yes=no", ...ONE], /^unknown option '--yes=…'/],
   [["raise-token", "k", ...ONE], /^required option '--at-least <TOKEN>' not specified/],
   [
@@ -165,6 +160,14 @@ test("a value may begin with a dash after =, and what follows -- belongs to the 
 test("without a command, prints the help to stderr and fails", async ({ cli }) => {
   const run = cli([]);
   expect([await run.exited, run.stdout(), run.stderr()]).toEqual([64, "", expect.stringMatching(/^Usage/)]);
+});
+
+test("release says what to do if no server responds", async ({ cli }) => {
+  const run = cli(["release", "x", "--force", "--yes", ...ONE]);
+  expect([await run.exited, run.stderr()]).toEqual([
+    EXIT.unavailable.code,
+    expect.stringMatching(/^[^\n]*ECONNREFUSED.*retry once they respond.*\n$/),
+  ]);
 });
 
 test("prints that line and nothing else, and ends with the code", async ({ cli }) => {
