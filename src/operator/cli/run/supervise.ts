@@ -243,8 +243,17 @@ export class Supervisor implements WatchdogEvents {
     }
 
     if (!this.#hasLiveProcesses()) return this.#finish({ allGone: true });
-    if (performance.now() > (this.#giveUpAtMs ?? Infinity)) return this.#finish({ allGone: false });
     this.#scheduleCheck(killAt ?? this.#deadline.terminateAt);
+  }
+
+  /**
+   * Only this check may give up, because it runs after pending events were read. After a stall of this process,
+   * the loss of the lock can be reported before the command's exit.
+   */
+  #scheduledCheck(): void {
+    this.#check();
+    if (!this.#isFinished && performance.now() > (this.#giveUpAtMs ?? Infinity))
+      this.#finish({ allGone: false });
   }
 
   /** Undefined while the command may keep running. */
@@ -265,7 +274,7 @@ export class Supervisor implements WatchdogEvents {
     const intervalMs = isEnding || dueMs <= 0 ? RECHECK_DELAY_MS : CHECK_INTERVAL_MS;
 
     // setImmediate lets a pending message from the watchdog be read first. It may have sent SIGTERM already.
-    const checkAgain = (): void => void setImmediate(() => this.#check());
+    const checkAgain = (): void => void setImmediate(() => this.#scheduledCheck());
     this.#timer = setTimeout(checkAgain, dueMs > 0 ? Math.min(intervalMs, dueMs) : intervalMs);
   }
 

@@ -143,4 +143,24 @@ const LEFTOVER_CASES: readonly Scenario[] = [
   faults: [...faults],
 }));
 
-export const WORST_CASES: readonly Scenario[] = [...FATAL_CASES, DRAINING, ...LEFTOVER_CASES];
+/** The holder is stopped just after it has sent SIGKILL, and wakes up to the loss of its lock. */
+const STOPPED_WHILE_KILLING: Scenario = {
+  mode: "--key a",
+  ttlMs: 3_000,
+  killGrace: undefined,
+  timeoutMs: undefined,
+  rival: undefined,
+  command: { runsMs: 12_000, onSignal: "ignores", exitCode: 0 },
+  child: undefined,
+  faults: [
+    { afterMs: 515, isFromLaunch: false, kind: "signal", signal: "SIGINT", times: 2 },
+    { afterMs: 856, isFromLaunch: true, kind: "stopped holder", forMs: 7_000 },
+  ],
+};
+
+export const WORST_CASES: readonly Scenario[] = [
+  ...FATAL_CASES,
+  DRAINING,
+  ...LEFTOVER_CASES,
+  STOPPED_WHILE_KILLING,
+];
