@@ -1190,7 +1190,9 @@ export const ADAPTER_BUGS: readonly Bug[] = [
   {
     name: "memcached: memjs resends a request",
     edits: [edit("src/backends/memcached/client", "retries: 0,", "retries: 2,")],
-    caughtBy: byTest("test/integration/backends/resends.nightly.test.ts", "isn't resent"),
+    caughtBy: byTest("test/integration/backends/resends.nightly.test.ts", "isn't resent", {
+      isNightly: true,
+    }),
   },
   {
     name: "memcached: a write ignores the CAS id",

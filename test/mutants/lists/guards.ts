@@ -17,6 +17,7 @@ const MEMORY_UNIT_TEST = "test/unit/guard/memory.test.ts";
 const MEMORY_TEST = "test/integration/guards/memory.slow.test.ts";
 const HTTP_TEST = "test/integration/guards/http.slow.test.ts";
 const REDIS_TEST = "test/integration/guards/redis.slow.test.ts";
+const REDIS_CORE_TEST = "test/integration/guards/redis.test.ts";
 const POSTGRES_TEST = "test/integration/guards/postgres.slow.test.ts";
 const MYSQL_TEST = "test/integration/guards/mysql.slow.test.ts";
 const ORMS_TEST = "test/integration/guards/orms.slow.test.ts";
@@ -74,12 +75,12 @@ export const GUARD_BUGS: readonly Bug[] = [
         "",
       ),
     ],
-    caughtBy: byTest(REDIS_TEST, "ends between the two requests"),
+    caughtBy: byTest(REDIS_CORE_TEST, "ends between the two requests"),
   },
   {
     name: "redisGuard: a token with fewer digits passes",
     edits: [edit(REDIS, "#seen > #mine or", "")],
-    caughtBy: byTest(REDIS_TEST, "are exact and compared as numbers"),
+    caughtBy: byTest(REDIS_CORE_TEST, "are exact and compared as numbers"),
   },
   {
     name: "redisGuard: a stale token of the same length passes",
@@ -89,7 +90,7 @@ export const GUARD_BUGS: readonly Bug[] = [
   {
     name: "redisGuard: tokens of different lengths are compared as text",
     edits: [edit(REDIS, "#seen == #mine and", "")],
-    caughtBy: byTest(REDIS_TEST, "are exact and compared as numbers"),
+    caughtBy: byTest(REDIS_CORE_TEST, "are exact and compared as numbers"),
   },
   {
     name: "redisGuard: an equal token is rejected",
@@ -99,7 +100,7 @@ export const GUARD_BUGS: readonly Bug[] = [
   {
     name: "redisGuard: a corrupt mark is overwritten",
     edits: [edit(REDIS, "if seen and not string.find(seen, '^%d+$') then", "if false then")],
-    caughtBy: byTest(REDIS_TEST, "a malformed mark is refused with its own error"),
+    caughtBy: byTest(REDIS_CORE_TEST, "a malformed mark is refused with its own error"),
   },
   {
     name: "redisGuard: only the first two keys are checked",
