@@ -25,11 +25,13 @@ export async function expectToKeepUp(
   const { holdMs, waitMs } = workload;
   const overheadMs = 2 * network.roundTripMs;
   const calls = arrivals(workload, load, overheadMs, seed);
-  const { waits, requests } = await play(workload, calls, network);
+  const { waits, requests, reads } = await play(workload, calls, network);
   const ours = figuresOf(calls, waits, waitMs);
   const ideal = figuresOf(calls, idealQueue(workload, calls, overheadMs), waitMs);
 
-  expect(requests / calls.length / network.servers, "requests").toBeLessThanOrEqual(workload.maxRequests);
+  const each = (count: number): number => count / calls.length / network.servers;
+  const polledKeys = Math.min(each(reads), workload.polledKeys ?? 0);
+  expect(each(requests) - polledKeys, "requests").toBeLessThanOrEqual(workload.maxRequests);
   if (network.isPolled) {
     // Waiters have no order, and a freed key stays unused until the next poll.
     expect(ours.refused, "refusals").toBeLessThanOrEqual(ideal.refused + 0.1);
@@ -50,7 +52,7 @@ export async function play(
   workload: Workload,
   calls: readonly Call[],
   network: Network,
-): Promise<{ waits: Waits; requests: number }> {
+): Promise<{ waits: Waits; requests: number; reads: number }> {
   const { servers, roundTripMs, isPolled } = network;
   const stage = createStage({ n: servers, polled: isPolled ? [...Array(servers).keys()] : [] });
   const { time } = stage;
@@ -64,6 +66,7 @@ export async function play(
   const oneWayMs = [0.45 * roundTripMs, 0.55 * roundTripMs] as const;
   for (const link of links) link.setDelay({ toMs: oneWayMs, backMs: oneWayMs });
   const sent = (): number => links.flatMap((link) => Object.values(link.calls)).reduce((a, b) => a + b);
+  const read = (): number => links.reduce((sum, link) => sum + link.calls.read, 0);
 
   const waits = new Map<Call, number>();
   const inside = new Set<Call>();
@@ -90,9 +93,9 @@ export async function play(
     }
   }
 
-  const sentBefore = sent();
+  const [sentBefore, readBefore] = [sent(), read()];
   await stage.wait(Promise.all(calls.map(run)));
-  return { waits, requests: sent() - sentBefore };
+  return { waits, requests: sent() - sentBefore, reads: read() - readBefore };
 }
 
 /** In the percentiles, a refusal counts as the whole wait. */

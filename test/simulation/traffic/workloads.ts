@@ -28,6 +28,8 @@ export interface Workload {
   readonly waitMs: number;
   /** Per call and server. */
   readonly maxRequests: number;
+  /** Likewise. A semaphore's polls read every permit, and this many keys don't count as requests. */
+  readonly polledKeys?: number;
   draw(random: () => number, index: number): Demand;
   prepare?(bystander: Locker): Promise<unknown>;
   lock(
@@ -56,7 +58,7 @@ function semaphore(permits: number, stuck = 0): Workload {
     room,
     perHold: room,
     calls: Math.max(USUAL.calls, 10 * room),
-    maxRequests: USUAL.maxRequests + permits / 2 + 2 * stuck,
+    polledKeys: permits + 4 * stuck,
     draw: () => ({ keys: ["s"] }),
     prepare: (locker) =>
       Promise.all(Array.from({ length: stuck }, () => of(locker).acquire({ keepAlive: true }))),
