@@ -1189,7 +1189,14 @@ export const ADAPTER_BUGS: readonly Bug[] = [
   },
   {
     name: "memcached: memjs resends a request",
-    edits: [edit("src/backends/memcached/client", "retries: 0,", "retries: 2,")],
+    // Raising `retries` alone would resend nothing, since the encoder has replaced that client's `perform`.
+    edits: [
+      edit(
+        "src/backends/memcached/client",
+        "perform.call(client,",
+        "perform.call(new Client([server], { retries: 2 }),",
+      ),
+    ],
     caughtBy: byTest("test/integration/backends/resends.nightly.test.ts", "isn't resent", {
       isNightly: true,
     }),
