@@ -247,8 +247,8 @@ export class Supervisor implements WatchdogEvents {
   }
 
   /**
-   * Only this check may give up, because it runs after pending events were read. After a stall of this process,
-   * the loss of the lock can be reported before the command's exit.
+   * Only this check may give up, because it runs after pending events were read. After a stall of this
+   * process, the loss of the lock can be reported before the command's exit.
    */
   #scheduledCheck(): void {
     this.#check();
