@@ -21,13 +21,13 @@ const WAITERS = 20;
 /** The default size of a pool in pg and mysql2. */
 const PLAIN_CONNECTIONS = 10;
 const CALM_MS = 2_000;
-/** The rates are those of the last part of a condition, once both locks have had time to adapt. */
-const MEASURED_PART = 2 / 3;
 
 const {
   store: storeName,
   conditions,
   forMs,
+  // The rates are those of the rest of a condition, once both locks have had time to adapt.
+  adaptMs = forMs / 3,
   leaseMs,
   leadInCommitMs = 0,
   delayFile,
@@ -91,9 +91,9 @@ async function measure(servers, condition) {
     await sleep(CALM_MS);
   }
   const slowdown = endure(condition, routes);
-  await sleep((1 - MEASURED_PART) * forMs);
+  await sleep(adaptMs);
   Object.assign(run, { ours: 0, plain: 0, handOvers: 0 });
-  await sleep(MEASURED_PART * forMs);
+  await sleep(forMs - adaptMs);
 
   const { isOver: _, ours, plain, ...counts } = run;
   const lostLeases = leases.filter(({ signal }) => signal.aborted).length;
@@ -101,7 +101,7 @@ async function measure(servers, condition) {
   await slowdown;
   // The calls in flight end quickly now, and would otherwise fail with their clients.
   await sleep(CALM_MS);
-  const seconds = (MEASURED_PART * forMs) / 1_000;
+  const seconds = (forMs - adaptMs) / 1_000;
   return { ours: ours / seconds, plain: plain / seconds, ...counts, lostLeases };
 }
 

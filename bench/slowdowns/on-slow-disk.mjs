@@ -20,11 +20,11 @@ const beside = (name) => fileURLToPath(new URL(name, import.meta.url));
  */
 
 /**
- * Needs a C compiler. `forMs` is how long each condition lasts, and `leaseMs` the TTL of the leases that are
- * held throughout. With `leadInCommitMs`, commits first take that long for two seconds, as on a disk that
- * slows down gradually.
- * @param {{ store: string, conditions: readonly string[], forMs: number, leaseMs?: number, leadInCommitMs?:
- * number }} plan
+ * Needs a C compiler. `forMs` is how long each condition lasts, of which the rates leave out `adaptMs`, by
+ * default a third. `leaseMs` is the TTL of the leases that are held throughout. With `leadInCommitMs`, commits
+ * first take that long for two seconds, as on a disk that slows down gradually.
+ * @param {{ store: string, conditions: readonly string[], forMs: number, adaptMs?: number, leaseMs?: number,
+ * leadInCommitMs?: number }} plan
  * @returns {Promise<{ outcomes: Outcome[], versions: string[] }>}
  */
 export async function measureOnSlowDisk(plan) {

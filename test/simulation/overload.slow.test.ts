@@ -67,6 +67,11 @@ describe("under other loads", { tags: ["nightly"] }, () => {
     ["a store without a fast path", { store: "memcached", callsPerSecond: 33 }],
     ["five minutes of overload", { hosts: 3, store: "memcached", callsPerSecond: 33, slowMs: 300_000 }],
     ["five minutes of overload on a durable server", { hosts: 3, store: "postgres", slowMs: 300_000 }],
+    // Their first backlog drains slowly, and must not pass for a slow disk.
+    [
+      "minutes of overload by thirty hosts",
+      { hosts: 30, store: "postgres", callsPerSecond: 100, adaptMs: 10_000, slowMs: 200_000 },
+    ],
     ["three servers", { servers: [SLOW, SLOW, SLOW] }],
   ])("the same goes for %s", (_, changes) => expectNoHarm(changes));
 

@@ -208,6 +208,14 @@ describe.each(["mongodb", "durable redis"] as const)(
   },
 );
 
+test("a host recovers from a disk that slows down gradually, although other hosts keep its reads slow", async () => {
+  const plan = { ...BUSY, callsPerSecond: 16, holderTtlMs: undefined, rivals: 3, adaptMs: 180_000 };
+  const leadIn = { commitMs: 150, readsWait: true };
+  const outcome = await run("mongodb", { commitMs: 1_500, readsWait: true }, { ...plan, leadIn });
+  expect(outcome.slowRate).toBeGreaterThan(0.9 * plan.callsPerSecond);
+  expect(outcome.lostLeases).toBe(0);
+});
+
 test("a move doesn't stop a host that has more calls than its limit allows", async () => {
   const changes = { callsPerSecond: 100, waitMs: 10_000, adaptMs: 40_000, slowMs: 60_000 };
   expect((await run("redis", { roundTripMs: 1_500 }, changes)).slowRate).toBeGreaterThan(40);

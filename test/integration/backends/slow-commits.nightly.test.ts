@@ -11,16 +11,20 @@ const OTHER_CONDITIONS: Readonly<Record<string, string>> = {
   // Its attempts take a single commit.
   "Redis, durable": "commits of 3 s",
 };
+/** On these, slow commits look like a backlog, until the locker has seen that pausing doesn't help. */
+const READS_WAIT = new Set(["Consul", "ZooKeeper", "Redis, durable"]);
 
 for (const [store, how] of Object.entries(STORES)) {
   if (!("server" in how)) continue;
   const condition = OTHER_CONDITIONS[store] ?? "commits of 1.5 s";
+  const adaptMs = READS_WAIT.has(store) ? 180_000 : 12_000;
   await describeWithServer(how.server, store, () => {
     test.runIf(hasPrograms("cc"))(`keeps up with a plain lock under ${condition}`, async () => {
       const { outcomes } = await measureOnSlowDisk({
         store,
         conditions: [condition],
-        forMs: 36_000,
+        adaptMs,
+        forMs: adaptMs + 24_000,
         // A gradual slowdown is the hardest to tell from a backlog.
         leadInCommitMs: 150,
       });
