@@ -168,7 +168,7 @@ await describeWithServer("redis-7", "quorum-lock run --min-hold", (server) => {
     expect(await first.exited).toBe(74);
   });
 
-  test.for(["--min-hold 10m", "--wait 0s", "--permits 1"])(
+  test.for(["--min-hold 10m", "--wait 0s", "--permits 1 --wait 1s"])(
     "fails inside a run with the same key and %s, and says why",
     async (more, { cli }) => {
       const options = `--key own${more.replaceAll(/\W/g, "_")} ${more}`;

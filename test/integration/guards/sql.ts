@@ -154,17 +154,22 @@ export function testSqlGuard<Client extends Connection>(db: SqlGuard<Client>) {
       return [await db.connect(), await db.connect(), key];
     }
 
-    test("no stale holder writes and no current holder is refused, with eight holders and fifty pauses", async () => {
-      const made = await resource(id, level);
-      const plan = planOf(`holders ${level}`, db.holderWrites);
-      const verdict = await runHolders(made, plan);
-      figure(
-        `${db.name} ${level}`,
-        `${JSON.stringify(verdict)}, ${made.retries} repeated, seed ${plan.seed}`,
-      );
-      expect(verdict.violations, `seed ${plan.seed}`).toEqual([]);
-      expect(verdict.refused).toBeGreaterThan(50);
-    }, 900_000);
+    const tags = level === "REPEATABLE READ" ? [] : ["nightly"];
+    test(
+      "no stale holder writes and no current holder is refused, with eight holders and fifty pauses",
+      { tags, timeout: 900_000 },
+      async () => {
+        const made = await resource(id, level);
+        const plan = planOf(`holders ${level}`, db.holderWrites);
+        const verdict = await runHolders(made, plan);
+        figure(
+          `${db.name} ${level}`,
+          `${JSON.stringify(verdict)}, ${made.retries} repeated, seed ${plan.seed}`,
+        );
+        expect(verdict.violations, `seed ${plan.seed}`).toEqual([]);
+        expect(verdict.refused).toBeGreaterThan(50);
+      },
+    );
 
     test("a stale transaction that waits for a newer one is refused when the newer one commits", async () => {
       const [stale, newer, key] = await two("waits");

@@ -22,7 +22,7 @@ const POSTGRES_TEST = "test/integration/guards/postgres.slow.test.ts";
 const MYSQL_TEST = "test/integration/guards/mysql.slow.test.ts";
 const ORMS_TEST = "test/integration/guards/orms.slow.test.ts";
 const POSTGRES_CORE_TEST = "test/integration/guards/postgres.test.ts";
-const HIDDEN_COMMITS_TEST = "test/integration/guards/hidden-commits.slow.test.ts";
+const HIDDEN_COMMITS_TEST = "test/integration/guards/hidden-commits.nightly.test.ts";
 const MONGODB_TEST = "test/integration/guards/mongodb.slow.test.ts";
 
 export const GUARD_BUGS: readonly Bug[] = [

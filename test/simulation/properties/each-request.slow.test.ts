@@ -193,18 +193,6 @@ itSurvivesEachFailedRequest(LONG_OPERATIONS, {
   failures: ["it fails, and so do its repeats", "its reply is lost"],
 });
 
-describe("with graver failures", () => {
-  itSurvivesEachFailedRequest(OPERATIONS, {
-    failures: [
-      "its server loses its data",
-      "its host hears nothing for a second",
-      "its host is cut off for longer than a lease",
-      "its host is paused for longer than a lease",
-      "its host is killed",
-    ],
-  });
-});
-
 describe("with every failure", { tags: ["nightly"] }, () => {
   const failures = Object.keys(FAILURES) as (keyof typeof FAILURES)[];
 

@@ -23,7 +23,6 @@ async function query({ port }: Running, ...texts: readonly string[]): Promise<vo
 
 const mysql8: Store = {
   server: "mysql-8.4",
-  runs: "conformance by day",
   // It wakes no waiters.
   lists: ["conformance", "faults", "recipes", "example", "deployment"],
   sharesRequests: true,
@@ -81,7 +80,7 @@ const mysql8: Store = {
 };
 
 export const stores: readonly Store[] = [
-  mysql8,
+  { ...mysql8, runs: "conformance by day" },
   { ...mysql8, server: "mariadb" },
   { ...mysql8, server: "mariadb-11.8", lists: ["conformance", "faults"] },
   { ...mysql8, server: "mysql-9", lists: ["conformance", "faults"] },

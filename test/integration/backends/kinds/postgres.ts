@@ -61,7 +61,6 @@ async function login({ port, dir }: Running, after: After): ReturnType<NonNullab
 const direct: Store = {
   server: "postgres",
   sharesRequests: true,
-  runs: "day",
   args: MANY_CONNECTIONS,
   atOnce: 5,
   comparesOrigin: true,
@@ -108,7 +107,7 @@ async function startBehindPooler(): Promise<Running> {
 }
 
 export const stores: readonly Store[] = [
-  direct,
+  { ...direct, runs: "day" },
   { ...direct, server: "postgres-18", lists: ["conformance", "faults"], only: "the server" },
   {
     ...direct,
