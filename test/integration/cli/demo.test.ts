@@ -11,22 +11,14 @@ test("prints all steps with the library's default settings, and exits 0", async 
   const run = cli(["demo", "--fast"], { env: { NODE_OPTIONS }, cwd: root });
   expect([await run.exited, run.stderr()]).toEqual([0, ""]);
   const text = run.stdout();
-  const titles = text.split("\n").filter((line) => /^\d\. /.test(line));
-  expect(titles.map((title) => title.replace(/after \S+/, "after …"))).toEqual([
-    "1. Ada asks all five and gets the lock",
-    "2. Two of the five backends are killed: red and green",
-    "3. Ada's process is paused",
-    "4. Ben gets the lock from the remaining three, after …",
-    "5. Ada wakes up and tries to write, but is rejected",
-  ]);
   const [, adas = ""] = /Her token is (\d+)/.exec(text) ?? [];
   const [, bens = ""] = /His token is (\d+)/.exec(text) ?? [];
   expect(BigInt(bens) > BigInt(adas)).toBe(true);
-  // The text is wrapped.
-  expect(text.replace(/\s+/g, " ")).toContain(
-    `token ${adas} for "stock:shoes" is stale; the resource has seen token ${bens}`,
-  );
-  expect(text).toMatch(/Votes: red dead, green dead, blue yes, white yes, black yes\./);
+  const wording = text
+    .replaceAll(adas, "ADAS_TOKEN")
+    .replaceAll(bens, "BENS_TOKEN")
+    .replace(/after [\d.]+m?s/, "after …");
+  await expect(wording).toMatchFileSnapshot("../../unit/operator/cli/wording/demo.txt");
   const guides = text.match(/\S+\.md$/gm);
   expect(guides).toContain("docs/locking/guarantees.md");
   expect(guides?.filter((page) => !existsSync(root + page))).toEqual([]);

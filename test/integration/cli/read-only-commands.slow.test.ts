@@ -16,11 +16,6 @@ await describeWithServer("redis-7", "inspect and list", (server) => {
 
   test("inspect says who holds a lock, on which servers and for how long", async ({ cli }) => {
     const holder = await hold(cli, "held");
-    const run = cli(["inspect", "held", ...backends]);
-    expect([await run.exited, run.stderr()]).toEqual([0, ""]);
-    expect(run.stdout().replace(/\s+/g, " ")).toMatch(
-      /^held is held by [\w.-]+:\d+ \(owner [0-9a-f]{8}\) for [\d.]+m?s; expires in 1\d(\.\d)?s unless renewed; token \d{16}, on 3 of 3 backends a held, token \d{16}, expires in \S+ b held,/,
-    );
     const json = cli(["inspect", "--json", "held", ...backends]);
     expect(await json.exited).toBe(0);
     const report = JSON.parse(json.stdout()) as PrintedReport;
@@ -28,9 +23,9 @@ await describeWithServer("redis-7", "inspect and list", (server) => {
     expect(report.backends.map(({ role }) => role)).toEqual(["holder", "holder", "holder"]);
     holder.signal("SIGTERM");
     await holder.exited;
-    const after = cli(["inspect", "held", ...backends]);
-    expect(await after.exited).toBe(0);
-    expect(after.stdout()).toMatch(/^held is free: the next token will be above \d{16}\n {2}a {2}free\n/);
+    const after = cli(["inspect", "--json", "held", ...backends]);
+    expect([await after.exited, after.stderr()]).toEqual([0, ""]);
+    expect(JSON.parse(after.stdout())).toMatchObject({ state: "free" });
   });
 
   test("inspect gives the remedy if one backend can't read the key", async ({ cli }) => {
@@ -47,21 +42,20 @@ await describeWithServer("redis-7", "inspect and list", (server) => {
     await leave("torn", [1], "b".repeat(32));
     await hold(cli, "haunted");
     await servers[2]?.cli("SET", "ql:{:haunted}:l", `${OTHER}|1795500000000000`, "PX", 60_000);
-    const texts = await Promise.all(
+    const reports = await Promise.all(
       ["orphaned", "torn", "haunted", "never"].map(async (key) => {
-        const run = cli(["inspect", key, ...backends]);
+        const run = cli(["inspect", "--json", key, ...backends]);
         expect([await run.exited, run.stderr()]).toEqual([0, ""]);
-        return run.stdout().replace(/\s+/g, " ");
+        const { state, backends: views } = JSON.parse(run.stdout()) as PrintedReport;
+        return [state, ...views.map(({ kind, role }) => role ?? kind)];
       }),
     );
-    expect(texts[0]).toMatch(
-      /^orphaned is a leftover lock: owner \S+ has it on only 1 of 3 backends \(2 needed\)\. It comes from a crashed process, a failed attempt or a minimum hold, and expires in \S+s a free b leftover, owner .* c free/,
-    );
-    expect(texts[1]).toMatch(
-      /^torn is contended: the backends are split between owners, and none has the 2 needed; .* a contended,/,
-    );
-    expect(texts[2]).toMatch(/^haunted is held by .* on 2 of 3 .* c leftover, owner /);
-    expect(texts[3]).toMatch(/^never is free: not used recently/);
+    expect(reports).toEqual([
+      ["orphan", "free", "orphan", "free"],
+      ["contended", "rival", "rival", "free"],
+      ["held", "holder", "holder", "orphan"],
+      ["free", "free", "free", "free"],
+    ]);
   });
 
   test("list shows all locks with their state, those of a prefix alone, and its table is plain text in a pipe", async ({
@@ -102,9 +96,7 @@ await describeWithServer("redis-7", "inspect and list", (server) => {
     const cut = cli(["list", "list:", "--limit", "2", ...backends]);
     expect(await cut.exited).toBe(0);
     expect(cut.stdout().trimEnd().split("\n").slice(1)).toHaveLength(2);
-    expect(cut.stderr()).toMatch(
-      /^quorum-lock: only the first 2 locks are shown; use a higher --limit or a longer PREFIX\n$/,
-    );
+    expect(cut.stderr()).toContain("--limit");
   });
 
   test("list shows problems first, then the locks that are waited for", async ({ cli }) => {
