@@ -23,8 +23,6 @@ export interface ByTest {
   readonly test: string;
   /** Part of the failure's message. */
   readonly saying?: string;
-  /** Also runs the tests with the tag `nightly`. */
-  readonly isNightly?: boolean;
 }
 
 export interface ByProperty {
@@ -62,11 +60,7 @@ export function editString(file: string, find: string, put: string, occurrences 
   return { file, find, put, inStrings: occurrences };
 }
 
-export function byTest(
-  file: TestFile,
-  test: string,
-  options: Pick<ByTest, "saying" | "isNightly"> = {},
-): ByTest {
+export function byTest(file: TestFile, test: string, options: Pick<ByTest, "saying"> = {}): ByTest {
   return { kind: "test", file, test, ...options };
 }
 

@@ -58,11 +58,12 @@ export function hunt({ name, edits, caughtBy }: Bug): Promise<Verdict> {
   }
 }
 
-function runOfTest({ file, test, saying = "", isNightly }: ByTest, edits: readonly Edit[]): TestRun {
-  const mode = isNightly === true ? ["--mode=nightly"] : [];
+function runOfTest({ file, test, saying = "" }: ByTest, edits: readonly Edit[]): TestRun {
   // The tests that all stores share only need to run on the store that has the bug.
   const [, kind = ""] = /^src\/(?:backends|guard)\/([\w-]+)/.exec(edits[0]?.file ?? "") ?? [];
-  return { args: [file, `--testNamePattern=${escaped(test)}`, ...mode], env: { QL_KIND: kind }, saying };
+  // A bug stays caught if its test moves to the night.
+  const args = [file, `--testNamePattern=${escaped(test)}`, "--mode=nightly"];
+  return { args, env: { QL_KIND: kind }, saying };
 }
 
 function runOfProperty({ property, file, test }: ByProperty): TestRun {

@@ -49,7 +49,7 @@ async function overSeeds<T>(count: number, runWorld: (seed: number) => Promise<T
   return outcomes;
 }
 
-describe.each(DURABLE)("on %s", (store) => {
+describe.each(DURABLE)("on %s", { tags: ["nightly"] }, (store) => {
   /**
    * Without a fast path, an attempt reads before it writes, and on MySQL it takes two turns on one
    * connection. Beside other attempts and commits of 1.5 s, that may not fit into the five seconds of a try.
@@ -131,7 +131,7 @@ describe.each(DURABLE)("on %s", (store) => {
   });
 });
 
-describe.each(DEPLOYMENTS)("on $count of $store", ({ store, count }) => {
+describe.each(DEPLOYMENTS)("on $count of $store", { tags: ["nightly"] }, ({ store, count }) => {
   test("late replies cost no lease, and fail no call", async () => {
     // On one volatile server, a vote only counts for two seconds. In about one world of twelve, several late
     // replies in a row fail a few calls.

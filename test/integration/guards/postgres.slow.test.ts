@@ -262,7 +262,7 @@ await describeWithServer("postgres", "checkPostgresToken", () => {
     expect(() => postgresMarksSchema({ table: "a b" })).toThrow(/\{ table \}\) must be a name/);
   });
 
-  describe("the test with eight holders notices a guard that", () => {
+  describe("the test with eight holders notices a guard that", { tags: ["nightly"] }, () => {
     const broken: Readonly<Record<string, (client: pg.Client, lease: CheckedLease) => Promise<void>>> = {
       "checks nothing": async () => undefined,
       "checks outside the transaction": async (_, lease) =>

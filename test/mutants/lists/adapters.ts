@@ -1197,9 +1197,7 @@ export const ADAPTER_BUGS: readonly Bug[] = [
         "perform.call(new Client([server], { retries: 2 }),",
       ),
     ],
-    caughtBy: byTest("test/integration/backends/resends.nightly.test.ts", "isn't resent", {
-      isNightly: true,
-    }),
+    caughtBy: byTest("test/integration/backends/resends.nightly.test.ts", "isn't resent"),
   },
   {
     name: "memcached: a write ignores the CAS id",

@@ -3,9 +3,7 @@ import { byTest, edit, type Bug } from "../bug.js";
 
 const HEALTH = "src/core/locker/endpoint/health";
 
-const BY_HISTORIES = byTest("test/unit/core/locker/endpoint/health.test.ts", "since its last failed vote", {
-  isNightly: true,
-});
+const BY_HISTORIES = byTest("test/unit/core/locker/endpoint/health.test.ts", "since its last failed vote");
 
 export const HEALTH_BUGS: readonly Bug[] = [
   {

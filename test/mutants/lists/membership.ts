@@ -16,13 +16,11 @@ const TWO_HOLDERS = "the lock has two holders";
 const RAN_TWICE = "the job ran twice within its hold";
 const REFUSED = "DeploymentMismatchError";
 
-const BY_MAINTENANCE = byTest("test/simulation/maintenance.slow.test.ts", "routine maintenance", {
-  isNightly: true,
-});
+const BY_MAINTENANCE = byTest("test/simulation/maintenance.slow.test.ts", "routine maintenance");
 
 /** `harm` is part of the message that says what goes wrong in the incident. */
 function byIncident(incident: Incident, harm: string): Catcher {
-  return byTest("test/simulation/restarts.test.ts", incident, { saying: harm });
+  return byTest("test/simulation/restarts.slow.test.ts", incident, { saying: harm });
 }
 
 export const MEMBERSHIP_BUGS: readonly Bug[] = [

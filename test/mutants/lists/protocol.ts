@@ -537,7 +537,7 @@ export const PROTOCOL_BUGS: readonly Bug[] = [
   {
     name: "a try with a hold is retried",
     edits: [edit("src/core/options/calls", "resolved.minHoldMs > 0 && options.retry !== undefined", "false")],
-    caughtBy: byTest("test/unit/core/api/retry.test.ts", "with a hold refuses retry"),
+    caughtBy: byTest("test/unit/core/api/retry.slow.test.ts", "with a hold refuses retry"),
   },
   {
     name: "shortening without owner check",

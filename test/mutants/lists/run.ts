@@ -5,9 +5,7 @@ const SUPERVISE = "src/operator/cli/run/supervise";
 const RUN = "src/operator/cli/commands/run";
 const WATCHDOG_PROCESS = "src/operator/cli/run/watchdog-process";
 
-const BY_PROMISES = byTest("test/unit/operator/cli/run/properties.slow.test.ts", "in more scenarios", {
-  isNightly: true,
-});
+const BY_PROMISES = byTest("test/unit/operator/cli/run/properties.slow.test.ts", "in more scenarios");
 
 export const RUN_BUGS: readonly Bug[] = [
   {

@@ -189,9 +189,7 @@ itSurvivesEachFailedRequest(OPERATIONS, {
   failures: ["it fails, and so do its repeats", "its reply is lost", "its host is cut off for a second"],
 });
 
-itSurvivesEachFailedRequest(LONG_OPERATIONS, {
-  failures: ["it fails, and so do its repeats", "its reply is lost"],
-});
+itSurvivesEachFailedRequest(LONG_OPERATIONS, { failures: ["it fails, and so do its repeats"] });
 
 describe("with every failure", { tags: ["nightly"] }, () => {
   const failures = Object.keys(FAILURES) as (keyof typeof FAILURES)[];

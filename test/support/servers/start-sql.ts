@@ -55,6 +55,8 @@ export async function startPostgres(
       ...(isInContainer(seat) ? [] : [`--unix_socket_directories=${seat.dir}`]),
       "--shared_buffers=32MB",
       "--max_connections=60",
+      // By default, each server that a test kills would leave its segments in /dev/shm.
+      "--dynamic_shared_memory_type=mmap",
       ...(options.args ?? []),
     ],
     env: (seat) => ({ ...(isInContainer(seat) && postgresImageSettings(seat)), ...options.env }),

@@ -41,10 +41,14 @@ test("a dotted key wins over a merged group, and an alias means the latest ancho
   expect(read({ yaml }).options).toEqual({ retry: { count: 2, delayMs: 1_000 } });
 });
 
-test("refuses a map that merges itself, or is merged in 2^100 ways", () => {
+test("refuses a map that merges itself", () => {
+  expect(messageOf(() => read({ yaml: "x-: &a { <<: *a }" }))).toContain("too many aliases");
+});
+
+test("refuses a map that is merged in 2^100 ways", { tags: ["nightly"] }, () => {
   const levels = Array.from({ length: 100 }, (_, i) => `x-${i}: &a${i + 1} { <<: [*a${i}, *a${i}] }`);
-  for (const yaml of ["x-: &a { <<: *a }", ["x-: &a0 {}", ...levels].join("\n")])
-    expect(messageOf(() => read({ yaml }))).toContain("too many aliases");
+  const yaml = ["x-: &a0 {}", ...levels].join("\n");
+  expect(messageOf(() => read({ yaml }))).toContain("too many aliases");
 });
 
 test("the most backends may share a template that has aliases itself", () => {

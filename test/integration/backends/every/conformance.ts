@@ -167,7 +167,7 @@ export function itConforms(store: Store): void {
   const cases = conformanceCases.filter((each) => store.isCore !== true || !CORE_CASES.includes(each));
   const idleServer = itPassesCases(store, cases);
 
-  test("gets the same answers to random operations as the model", async () => {
+  test("gets the same answers to random operations as the model", { tags: ["nightly"] }, async () => {
     const server = await idleServer();
     await expectAnswersOfModel({ setUp: () => contextOn(store, server, 0), ...MODEL });
   });

@@ -4,7 +4,7 @@ import { acquire, ALICE, BOB, eventually, grant, putInService } from "../../../s
 import { describeWithServers } from "../../../support/servers/needs.js";
 import { as, test } from "./kit.js";
 
-const SERVERS = ["mariadb", "mysql-8.4", "mysql-9"] as const;
+const SERVERS = [{ nightly: "mariadb" }, "mysql-8.4", "mysql-9"] as const;
 
 await describeWithServers(SERVERS, "a crash", (product) => {
   test.for(["innodb_flush_log_at_trx_commit", "sync_binlog"])(

@@ -1,4 +1,4 @@
-/** Nobody runs `init` here. `restarts.test.ts` has the servers that aren't durable. */
+/** Nobody runs `init` here. `restarts.slow.test.ts` has the servers that aren't durable. */
 import { expect } from "vitest";
 import type { ServerName } from "../../../../scripts/servers.mjs";
 import { test } from "../../../support/kit.js";

@@ -117,22 +117,26 @@ test.for([
   },
 );
 
-test("with more hosts than the wait queue holds, nobody waits much longer than the others", async () => {
-  const stage = createStage({ n: 1 });
-  const hosts: Client[] = [];
-  while (hosts.length < 100) hosts.push(await host(stage));
-  const waitsMs: number[] = [];
-  const until = stage.time.trueMs() + 10_000;
-  const takeTurns = async ({ locker }: Client): Promise<void> => {
-    for (let askedAt = stage.time.trueMs(); askedAt < until; askedAt = stage.time.trueMs()) {
-      await withLock(locker, () => stage.time.sleep(20));
-      waitsMs.push(stage.time.trueMs() - askedAt);
-    }
-  };
-  await stage.wait(Promise.all(hosts.map(takeTurns)));
-  const medianMs = waitsMs.toSorted((a, b) => a - b)[waitsMs.length >> 1] ?? 0;
-  expect(Math.max(...waitsMs) / medianMs).toBeLessThanOrEqual(2.5);
-});
+test(
+  "with more hosts than the wait queue holds, nobody waits much longer than the others",
+  { tags: ["nightly"] },
+  async () => {
+    const stage = createStage({ n: 1 });
+    const hosts: Client[] = [];
+    while (hosts.length < 100) hosts.push(await host(stage));
+    const waitsMs: number[] = [];
+    const until = stage.time.trueMs() + 10_000;
+    const takeTurns = async ({ locker }: Client): Promise<void> => {
+      for (let askedAt = stage.time.trueMs(); askedAt < until; askedAt = stage.time.trueMs()) {
+        await withLock(locker, () => stage.time.sleep(20));
+        waitsMs.push(stage.time.trueMs() - askedAt);
+      }
+    };
+    await stage.wait(Promise.all(hosts.map(takeTurns)));
+    const medianMs = waitsMs.toSorted((a, b) => a - b)[waitsMs.length >> 1] ?? 0;
+    expect(Math.max(...waitsMs) / medianMs).toBeLessThanOrEqual(2.5);
+  },
+);
 
 test.for([
   [1, 120],
