@@ -31,8 +31,9 @@ let transcript = "";
 
 beforeEach(() => {
   transcript = "";
-  vi.mocked(writeSync).mockImplementation((_, text) => {
-    transcript += text.toString();
+  vi.mocked(writeSync).mockImplementation((_, bytes: unknown) => {
+    const text = String(bytes);
+    transcript += text;
     return Buffer.byteLength(text);
   });
   vi.spyOn(process, "pid", "get").mockReturnValue(4242);
