@@ -105,7 +105,7 @@ const OPERATIONS = {
   },
 } satisfies Record<string, Omit<Scenario, "servers">>;
 
-/** These send more requests, or take longer. */
+/** These send more requests, or take longer, so they only run at night. */
 const LONG_OPERATIONS = {
   "write lock": { steps: [{ call: "withWrite", workMs: 100 }] },
   "the first lock on new servers": { stamped: 0, steps: [{ call: "acquire", keys: a.keys, workMs: 100 }] },
@@ -188,8 +188,6 @@ async function check(scenario: Scenario): ReturnType<typeof play> {
 itSurvivesEachFailedRequest(OPERATIONS, {
   failures: ["it fails, and so do its repeats", "its reply is lost", "its host is cut off for a second"],
 });
-
-itSurvivesEachFailedRequest(LONG_OPERATIONS, { failures: ["it fails, and so do its repeats"] });
 
 describe("with every failure", { tags: ["nightly"] }, () => {
   const failures = Object.keys(FAILURES) as (keyof typeof FAILURES)[];
