@@ -1,6 +1,6 @@
 /**
  * Our table must not stop a subscriber, or lock the application out, unnoticed. For pg_dump, see
- * `./backups.slow.test.ts`.
+ * `./backups.nightly.test.ts`.
  */
 import { expect } from "vitest";
 import { postgresLocksSchema } from "../../../src/backends/postgres.js";
