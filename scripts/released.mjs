@@ -8,7 +8,7 @@ import { placeFolder, withScratch } from "./servers/place-folder.mjs";
 import { runBounded } from "./servers/run-bounded.mjs";
 
 /** Change this after each release. */
-const RELEASED_COMMIT = "2acdf6c018201583e0bc4c84ce28f56024fdfb7a";
+const RELEASED_COMMIT = "5382b30fcae4cfab69d85a4bb294803b94085b38";
 
 const ROOT = fileURLToPath(new URL("..", import.meta.url));
 const CACHE = join(ROOT, ".cache/released");

@@ -10,6 +10,7 @@ import { detachCases } from "./every/detach.cases.js";
 import { killedHolderCases } from "./every/killed-holder.cases.js";
 import { readCases } from "./every/read.cases.js";
 import type { Holder, Hosts, RecipeCase } from "./every/recipe-case.js";
+import { runRecordCases } from "./every/run-record.cases.js";
 import { severalKeysCases } from "./every/several-keys.cases.js";
 import { sharingCases } from "./every/sharing.cases.js";
 import {
@@ -27,6 +28,7 @@ const CASES: readonly RecipeCase[] = [
   ...killedHolderCases,
   ...detachCases,
   ...readCases,
+  ...runRecordCases,
 ];
 
 const HOLDING = fileURLToPath(new URL("every/holding.mjs", import.meta.url));

@@ -1,5 +1,6 @@
 /** The last release and the current code exclude each other, with every kind of lock on every store. */
-import { execFile } from "node:child_process";
+import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { AcquireOptions, Locker } from "../../../../src/index.js";
@@ -153,6 +154,37 @@ function itSharesServers(store: StoreOfKind, first: Version, second: Version): v
       (await promisify(execFile)(process.execPath, [command, ...args])).stdout;
     expect([await run(first), await run(second)]).toEqual(["ran\n", ""]);
   });
+
+  test.each([
+    { end: "succeeds", script: "sleep 6", code: 0 },
+    { end: "is killed", script: "kill -KILL $PPID", code: 65 },
+  ])(
+    "run --min-hold exits with $code beside the other version's run that $end",
+    async ({ end, script, code }) => {
+      const backends = servers.flatMap(({ url }) => ["--backend", url]);
+      const run = ({ command }: Version, job: string) =>
+        spawn(process.execPath, [
+          command,
+          "run",
+          ...backends,
+          "--key",
+          end,
+          "--ttl",
+          "3s",
+          "--min-hold",
+          "30s",
+          "--",
+          "sh",
+          "-c",
+          job,
+        ]);
+      const earlier = run(first, `echo started; ${script}`);
+      const hasEnded = once(earlier, "close");
+      await once(earlier.stdout, "data");
+      expect(await once(run(second, "exit 9"), "exit")).toEqual([code, null]);
+      await hasEnded;
+    },
+  );
 }
 
 for (const store of await chosenStores()) {

@@ -1,8 +1,9 @@
 /** What a host learns of the run that holds its key, and how long that takes. */
 import { describe, expect, test } from "vitest";
-import { runIdOf } from "../../../../src/core/protocol/owner.js";
-import { startedClient } from "../locker/stage.js";
-import { RUN_OPTIONS, runOn, startedRun } from "./started-run.js";
+import { internalsOf } from "../../../../src/core/locker/internals.js";
+import { findFailedRun } from "../../../../src/core/recipes/failed-run.js";
+import { createStage, startedClient } from "../locker/stage.js";
+import { recordKeyOn, RUN_OPTIONS, runOn, sessionOn, startedRun } from "./started-run.js";
 
 describe.each([
   { minHoldMs: 600_000, ttlMs: 1_000 },
@@ -109,10 +110,24 @@ describe("on a store that restarts its TTLs", () => {
     expect([job, await stage.wait(found)]).toEqual(["running", expect.anything()]);
   });
 
-  test("a live run is skipped after its second renewal", async () => {
+  test.each([
+    { elections: 2, kind: "failed" },
+    { elections: 9, kind: "unconfirmed" },
+  ])("after $elections elections, a killed run is $kind", async ({ elections, kind }) => {
+    const { stage, find, kill } = await startedRun(DEFAULT_TTL, LIKE_ETCD);
+    kill();
+    const found = find();
+    for (let i = 1; i <= elections; i++) {
+      await stage.time.advance(14_000);
+      stage.aheadMs.fill(-14_000 * i);
+    }
+    expect(await stage.wait(found)).toMatchObject({ kind });
+  });
+
+  test("a live run is skipped after one renewal", async () => {
     const { stage, find } = await startedRun(DEFAULT_TTL, LIKE_ETCD);
     const found = find();
-    expect(await stage.lasting(found)).toBeLessThan(22_000);
+    expect(await stage.lasting(found)).toBeLessThan(12_000);
     expect(await found).toBeUndefined();
   });
 
@@ -122,6 +137,90 @@ describe("on a store that restarts its TTLs", () => {
     await stage.wait(run.recordSuccess());
     const found = find();
     expect([await stage.lasting(found), await found]).toEqual([0, undefined]);
+  });
+});
+
+test("a live run is skipped, although a server has granted its record late, with a higher fence", async () => {
+  const stage = createStage();
+  const [{ locker, links }, late] = [
+    await startedClient(stage, RUN_OPTIONS),
+    await startedClient(stage, RUN_OPTIONS),
+  ];
+  links[2]?.hang();
+  await stage.wait(runOn(locker, DEFAULT_TTL).start());
+  await stage.time.advance(1_500);
+  links[2]?.resume();
+  await stage.time.advance(100);
+  late.links[0]?.kill();
+
+  const found = findFailedRun(internalsOf(late.locker).engine, "k", new AbortController().signal);
+  expect(await stage.lasting(found)).toBeLessThan(22_000);
+  expect(await found).toBeUndefined();
+});
+
+describe("a killed run's last renewal is no sign of life", () => {
+  async function killedRun() {
+    const world = await startedRun(DEFAULT_TTL);
+    const { stage } = world;
+    world.kill();
+    const key = await recordKeyOn(stage);
+    const { lock, counter } = await stage.wait(stage.session(0).inspect(key));
+    const renewal = { key, owner: lock?.owner ?? "", ttlMs: 30_000, token: counter + 1n, mayHeal: false };
+    return { ...world, renew: (server: number) => stage.wait(sessionOn(stage, server).extend(renewal)) };
+  }
+
+  test.each([0, 1, 2])("if it arrives late on server %i", async (lateServer) => {
+    const { stage, find, renew } = await killedRun();
+    for (const server of [0, 1, 2]) if (server !== lateServer) await renew(server);
+    const found = find();
+    await stage.time.advance(2_000);
+    await renew(lateServer);
+    expect(await stage.wait(found)).toMatchObject({ kind: "failed" });
+  });
+
+  test("if it has only reached a server that answers late", async () => {
+    const { stage, late, find, renew } = await killedRun();
+    await renew(0);
+    late.links[0]?.hang();
+    const found = find();
+    await stage.time.advance(700);
+    late.links[0]?.resume();
+    late.links[2]?.kill();
+    expect(await stage.wait(found)).toMatchObject({ kind: "failed" });
+  });
+});
+
+describe("a record that is renewed without a rise, as by version 0.4.0,", () => {
+  async function oldRun() {
+    const world = await startedRun(DEFAULT_TTL);
+    const { stage } = world;
+    world.kill();
+    const key = await recordKeyOn(stage);
+    const { lock, counter: token } = await stage.wait(stage.session(0).inspect(key));
+    const extend = (ttlMs: number) =>
+      Promise.all(
+        [0, 1, 2].map((i) =>
+          sessionOn(stage, i).extend({ key, owner: lock?.owner ?? "", ttlMs, token, mayHeal: false }),
+        ),
+      );
+    async function live(forMs: number): Promise<void> {
+      for (let ms = 0; ms < forMs; ms += 10_000) await extend(30_000).then(() => stage.time.sleep(10_000));
+    }
+    return { ...world, live, succeed: () => extend(600_000) };
+  }
+
+  test("is unconfirmed after four times maxValidityMs", async () => {
+    const { stage, find, live } = await oldRun();
+    void live(200_000);
+    const found = find();
+    expect(Math.floor((await stage.lasting(found)) / 1_000)).toBe(120);
+    expect(await found).toMatchObject({ kind: "unconfirmed" });
+  });
+
+  test("is skipped if its run succeeds before that", async () => {
+    const { stage, find, live, succeed } = await oldRun();
+    void live(110_000).then(succeed);
+    expect(await stage.wait(find())).toBeUndefined();
   });
 });
 
@@ -160,7 +259,7 @@ test.each(["another run wins", "nobody has won yet"])(
   "an attempt that gives up is no failed run, if %s",
   async (outcome) => {
     const { stage, find, kill } = await startedRun(DEFAULT_TTL);
-    const recordKey = `quorum-lock#run-${runIdOf((await stage.owners("k"))[0] ?? "")}`;
+    const recordKey = await recordKeyOn(stage);
     const remove = (key: string, servers: readonly number[]) =>
       stage.wait(Promise.all(servers.map((i) => stage.session(i).forceRelease(key))));
     const winner = await startedClient(stage, RUN_OPTIONS);

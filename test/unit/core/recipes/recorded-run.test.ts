@@ -1,9 +1,8 @@
 /** The record that tells a failed run from a live or successful one. */
 import { expect, test } from "vitest";
-import { runIdOf } from "../../../../src/core/protocol/owner.js";
 import { findLocks } from "../../../../src/operator/diagnosis/lock-summary.js";
 import { startedClient, startedStage, type Stage } from "../locker/stage.js";
-import { RUN_OPTIONS, startedRun } from "./started-run.js";
+import { recordKeyOn, RUN_OPTIONS, startedRun } from "./started-run.js";
 
 test.each(["succeeds", "fails"])("a run that outlives its record in an outage, and then %s", async (end) => {
   const { stage, links, run, held, looksFailed } = await startedRun();
@@ -23,7 +22,7 @@ test("one record of a success outweighs the servers that only have the hold", as
   const { stage, run, held, looksFailed } = await startedRun();
   await stage.wait(run.recordSuccess());
   await stage.wait(held.release({ hasStarted: true }));
-  const recordKey = `quorum-lock#run-${runIdOf((await stage.owners("k"))[0] ?? "")}`;
+  const recordKey = await recordKeyOn(stage);
   for (const i of [0, 1]) await stage.wait(stage.session(i).forceRelease(recordKey));
   expect((await stage.owners(recordKey)).map(Boolean)).toEqual([false, false, true]);
   expect(await looksFailed()).toBe(false);

@@ -1,10 +1,14 @@
 /** A run of `quorum-lock run --min-hold` on the key "k", and a second host that finds that key held. */
 import { internalsOf } from "../../../../src/core/locker/internals.js";
 import { resolveAcquire } from "../../../../src/core/options/calls.js";
+import { resolveOptions } from "../../../../src/core/options/locker.js";
+import { runIdOf } from "../../../../src/core/protocol/owner.js";
 import { findFailedRun } from "../../../../src/core/recipes/failed-run.js";
 import { RecordedRun } from "../../../../src/core/recipes/recorded-run.js";
+import { openSession } from "../../../../src/core/session/session.js";
+import type { Backend, BackendSession } from "../../../../src/core/store/backend.js";
 import type { Locker } from "../../../../src/index.js";
-import { createStage, startedClient } from "../locker/stage.js";
+import { createStage, startedClient, type Stage } from "../locker/stage.js";
 
 export const RUN_OPTIONS = { ttlMs: 5_000, maxValidityMs: 30_000 };
 
@@ -27,4 +31,14 @@ export async function startedRun(times?: Parameters<typeof runOn>[1], { restarts
   const looksFailed = async (): Promise<boolean> => (await stage.wait(find())) !== undefined;
   const kill = (): void => links.forEach((link) => link.kill());
   return { stage, links, late, run, held, find, looksFailed, kill };
+}
+
+export async function recordKeyOn(stage: Stage): Promise<string> {
+  return `quorum-lock#run-${runIdOf((await stage.owners("k"))[0] ?? "")}`;
+}
+
+/** A session with the settings of a run, so that it may write. */
+export function sessionOn({ memoryBackends }: Stage, server: number): BackendSession {
+  const { deployment } = resolveOptions({ backends: memoryBackends, ...RUN_OPTIONS });
+  return openSession(memoryBackends[server] as Backend, deployment);
 }
