@@ -29,6 +29,8 @@ export interface ScopeOptions {
   /** The lock's name in errors and warnings. */
   readonly key: string;
   readonly timeoutMs?: number | undefined;
+  /** True for a leader's function, which is meant to run until its locker closes. */
+  readonly runsUntilClosed?: boolean | undefined;
   /** Runs the callback, and the wait for the work that it returns, in an async context of its own. */
   readonly around?: (<T>(work: () => Promise<T>) => Promise<T>) | undefined;
 }
@@ -123,7 +125,21 @@ export class CallbackScope {
     if (held[0] === undefined) return;
     for (const lease of held) context.heldLeases.keep(lease);
     this.#closedError = new LeaseLostError(held[0], "closed");
+    const isCutOff = !this.signal.aborted && this.#options.runsUntilClosed !== true;
     this.abort(this.#closedError);
+    if (isCutOff) this.#warnOfCutOff();
+  }
+
+  /**
+   * The process usually exits next, before the call has rejected. If the job has a minimum hold, every other
+   * host skips it, so this is the only sign that it hasn't finished.
+   */
+  #warnOfCutOff(): void {
+    const { key } = this.#options;
+    const message =
+      `the callback of ${formatKey(key)} was still running when its locker closed, and has been asked to stop. ` +
+      "Check whether its work is complete, and give close() a longer drainMs";
+    this.#lease.context.reporter.warn({ code: "CALLBACK_CUT_OFF", message, key });
   }
 
   /**

@@ -1,4 +1,5 @@
-import { describe, expect, test, vi } from "vitest";
+import { once } from "node:events";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { memory } from "../../../../src/backends/memory.js";
 import type { Backend, CloseOptions, Locker } from "../../../../src/index.js";
 import { BackendError, createLocker } from "../../../../src/index.js";
@@ -292,5 +293,57 @@ describe("createLocker", () => {
     );
     await Promise.resolve();
     expect(open).toBe(0);
+  });
+});
+
+describe("close() warns of a callback that it cuts off", () => {
+  const forever = (): Promise<never> => new Promise(() => undefined);
+
+  async function warnedKeys(use: (locker: Locker, sleep: (ms: number) => Promise<void>) => Promise<unknown>) {
+    const { stage, locker, events } = await startedStage();
+    use(locker, stage.time.sleep).catch(() => undefined);
+    await stage.time.advance(100);
+    await stage.wait(locker.close({ drainMs: 2_000 }));
+    return events("warning").flatMap(({ code, key }) => (code === "CALLBACK_CUT_OFF" ? [key] : []));
+  }
+
+  test.each<[string, (locker: Locker) => Promise<unknown>]>([
+    ["a lock", (locker) => locker.withLock("job", forever)],
+    ["a minimum hold", (locker) => locker.tryWithLock("job", { minHoldMs: 5_000 }, forever)],
+    ["several keys", (locker) => locker.withLock(["job", "another"], forever)],
+    ["a reentrant lock", (locker) => locker.withLock("job", { reentrant: true }, forever)],
+    ["a permit", (locker) => locker.semaphore("job", { permits: 3 }).withPermit(forever)],
+    ["a reader", (locker) => locker.readWriteLock("job").withRead(forever)],
+    ["a writer", (locker) => locker.readWriteLock("job").withWrite(forever)],
+    [
+      "a lock inside a leader",
+      (locker) => locker.runAsLeader("leader", () => locker.withLock("job", forever)),
+    ],
+  ])("once, under the caller's key: %s", async (_, use) => {
+    expect(await warnedKeys(use)).toEqual(["job"]);
+  });
+
+  test("but not of a leader, a callback that ends in the drain, or one that has timed out", async () => {
+    expect(await warnedKeys((locker) => locker.runAsLeader("job", forever))).toEqual([]);
+    expect(await warnedKeys((locker, sleep) => locker.withLock("job", () => sleep(1_000)))).toEqual([]);
+    expect(await warnedKeys((locker) => locker.withLock("job", { callbackTimeoutMs: 50 }, forever))).toEqual(
+      [],
+    );
+  });
+
+  test("without a logger, before it resolves, even if the callback stops at once", async () => {
+    const printed: unknown[] = [];
+    const print = (warning: Error): void => void printed.push(warning);
+    const listeners = process.listeners("warning");
+    process.removeAllListeners("warning").on("warning", print);
+    onTestFinished(() => listeners.forEach((each) => process.off("warning", print).on("warning", each)));
+
+    const locker = createLocker({ backends: [memory()] });
+    await new Promise<void>((started) => {
+      const stopped = locker.withLock("job", ({ signal }) => (started(), once(signal, "abort")));
+      stopped.catch(() => undefined);
+    });
+    await locker.close();
+    expect(printed).toMatchObject([{ code: "CALLBACK_CUT_OFF", message: expect.stringContaining('"job"') }]);
   });
 });
