@@ -163,7 +163,11 @@ export class HeldLease {
 
   /** The lease may have ended while the extension was in flight. */
   #onExtension(outcome: SentExtension, ttlMs: number): ExtensionOutcome {
-    if (this.life.state !== "held") return { ...outcome, kind: "over" };
+    if (this.life.state !== "held") {
+      // Once the release has been sent, it may be the reason why the backends lack the lock.
+      const wasGone = outcome.kind === "revoked" && this.lock.stage !== "released";
+      return wasGone ? outcome : { ...outcome, kind: "over" };
+    }
     switch (outcome.kind) {
       case "extended":
         this.#moveExpiry(outcome, ttlMs);

@@ -25,8 +25,9 @@ export interface MultiLease extends AsyncDisposable {
   assertHeld(forMs?: number): void;
   /**
    * Extends all leases to `ttlMs` from now (default: the TTL they were acquired with). Resolves to the
-   * shortest validity in milliseconds. If any extension fails, the call rejects as {@link Lease.extend} does,
-   * although the other leases may have been extended.
+   * shortest validity in milliseconds, or to 0, which means stop, if you release them meanwhile. If any
+   * extension fails, the call rejects as {@link Lease.extend} does, although the other leases may have been
+   * extended.
    */
   extend(options?: ExtendOptions): Promise<number>;
   /**

@@ -5,6 +5,7 @@ import { partsOf } from "../../../../../src/core/runtime/lease-parts.js";
 import { endOf } from "../../../../../src/guard/lease.js";
 import { createLocker, type Lease, type Locker } from "../../../../../src/index.js";
 import { loseLease } from "../../../../../src/testing/index.js";
+import { startedClient, startedStage } from "../stage.js";
 
 type Use = (lease: Lease) => Promise<void>;
 
@@ -126,4 +127,63 @@ test("the keys and tokens of a lease can't be changed, and still equal their cop
   expect(() => tokens.clear()).toThrow(TypeError);
   expect(tokens).toStrictEqual(new Map(tokens));
   expect([...tokens.keys()]).toEqual(["a", "b"]);
+});
+
+describe("an extension that a release overtakes", () => {
+  const LOST = { code: "LEASE_LOST" };
+
+  async function distant() {
+    const world = await startedStage({ ttlMs: 10_000 });
+    for (const link of world.links) link.setDelay({ toMs: [10, 10], backMs: [10, 10] });
+    return world;
+  }
+
+  test.each<[string, (locker: Locker) => Promise<Pick<Lease, "extend" | "release">>]>([
+    ["a key", (locker) => locker.acquire("k")],
+    ["two keys", (locker) => locker.acquire(["k", "l"])],
+    ["a permit", (locker) => locker.semaphore("k", { permits: 1 }).acquire()],
+  ])("resolves to 0, but one that is called afterwards rejects: %s", async (_, acquire) => {
+    const { stage, locker } = await distant();
+    const lease = await stage.wait(acquire(locker));
+    const calls = [
+      lease.extend(),
+      lease.extend(),
+      lease.release(),
+      lease.extend().catch((error: unknown) => error),
+    ];
+    expect(await stage.wait(Promise.all(calls))).toMatchObject([0, 0, "released", LOST]);
+  });
+
+  test("resolves to 0 if no quorum answers it", async () => {
+    const { stage, locker, links } = await distant();
+    const lease = await stage.wait(locker.acquire("k"));
+    for (const link of links) link.kill();
+    expect(await stage.wait(Promise.all([lease.extend(), lease.release()]))).toEqual([0, "unknown"]);
+  });
+
+  test.each([
+    { by: "the callback", outcome: 0 },
+    { by: "withLock", outcome: LOST },
+    { by: "withLock, and then the callback", outcome: LOST },
+  ])("in a callback, only resolves if the release is the callback's: $by", async ({ by, outcome }) => {
+    const { stage, locker } = await distant();
+    let extended: Promise<unknown> | undefined;
+    const locked = locker.withLock("k", (lease) => {
+      extended = lease.extend().catch((error: unknown) => error);
+      if (by === "the callback") void lease.release();
+      else if (by !== "withLock") void stage.time.sleep(1).then(lease.release);
+    });
+    await stage.wait(locked);
+    expect([await extended]).toMatchObject([outcome]);
+  });
+
+  test.each(["expired", "revoked"])("rejects if the lock had %s", async (reason) => {
+    const { stage, locker } = await distant();
+    const lease = await stage.wait(locker.acquire("k", { keepAlive: false }));
+    if (reason === "expired") await stage.time.advance(10_000);
+    else await stage.wait((await startedClient(stage)).locker.admin.forceRelease("k"));
+    const extending = lease.extend();
+    void lease.release();
+    expect(await stage.error(extending)).toMatchObject({ ...LOST, reason });
+  });
 });
