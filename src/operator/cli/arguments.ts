@@ -1,6 +1,6 @@
 /** What commander has parsed, by the names of the flags. */
 import { Option, type Command } from "commander";
-import { CommandLineError, EXIT } from "./exit-codes.js";
+import { CommandLineError, EXIT, type Ending } from "./exit-codes.js";
 
 export interface Arguments {
   has(option: string): boolean;
@@ -13,8 +13,8 @@ export interface Arguments {
   readonly words: readonly string[];
 }
 
-/** Runs a command and resolves to the exit code. */
-export type Run = (args: Arguments) => Promise<number>;
+/** Runs a command and resolves to how the process should end. */
+export type Run = (args: Arguments) => Promise<Ending>;
 
 export function argumentsIn(command: Command): Arguments {
   const get = (option: string) => command.getOptionValue(new Option(`--${option}`).attributeName());

@@ -184,7 +184,7 @@ async function overcome(
 ): Promise<void> {
   const address = new URL(user === undefined ? url : url.replace(/\/\/([^@]*@)?/, `//${user}@`));
   address.search = search;
-  const lock = (backend: string): Promise<number> =>
+  const lock = (backend: string) =>
     cli(["run", "--key", "job", "--wait", "5s", "--backend", backend, "--", "true"]).exited;
   const found = async (): Promise<PrintedFinding | undefined> => {
     const run = cli(["check", "--json", "--backend", address.href]);

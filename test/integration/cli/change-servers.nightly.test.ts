@@ -119,7 +119,7 @@ await describeWithServer("redis-7", "quorum-lock change-servers", (server) => {
     await waitUntil({ what: "the wait", timeoutMs: 60_000 }, async () => first.stdout().includes("waiting"));
     first.signal("SIGINT");
     expect([await first.exited, first.stderr()]).toEqual([
-      130,
+      "SIGINT",
       expect.stringContaining("same command again"),
     ]);
     for (const options of [short, long])

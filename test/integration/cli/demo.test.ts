@@ -27,12 +27,12 @@ test("prints all steps with the library's default settings, and exits 0", async 
   expect(text).not.toMatch(/\x1b/);
 });
 
-test("exits with 130 and one sentence after Ctrl-C", async ({ cli }) => {
+test("ends by SIGINT and with one sentence after Ctrl-C", async ({ cli }) => {
   // Ada's lock never expires, so the demo can't finish before the signal arrives.
   const run = cli(["demo"], { env: { NODE_OPTIONS, TIME_STANDS_STILL: "1" } });
   await waitUntil({ what: "the first step", timeoutMs: 60_000 }, async () => run.stdout().includes("1. Ada"));
   run.signal("SIGINT");
-  expect(await run.exited).toBe(130);
+  expect(await run.exited).toBe("SIGINT");
   expect(run.stdout()).toMatch(/\nStopped\. Nothing is left behind.*\n$/);
   expect(run.stderr()).toBe("");
 });

@@ -85,7 +85,7 @@ async function expectHealthy(cli: Cli, url: string): Promise<void> {
 }
 
 /** Runs it where it must fail; the one line that it says, which never shows the secret. */
-async function refusal(cli: Cli, url: string): Promise<{ readonly code: number; readonly line: string }> {
+async function refusal(cli: Cli, url: string) {
   const run = cli(["run", "--backend", url, "--key", "k", "--wait", "6s", "--", "true"]);
   const code = await run.exited;
   expect(run.stderr()).toMatch(/^quorum-lock: [^\n]+\n$/);

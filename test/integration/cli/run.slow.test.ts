@@ -281,7 +281,7 @@ await describeWithServer("redis-7", "quorum-lock run", (server) => {
   });
 
   const WAIT_MS = 60_000;
-  test.concurrent("is interrupted at once while it waits, with 130 or 143, and leaves nothing on the backends", async ({
+  test.concurrent("is interrupted at once while it waits, by SIGINT or with 143, and leaves nothing on the backends", async ({
     cli,
     folder,
   }) => {
@@ -289,7 +289,7 @@ await describeWithServer("redis-7", "quorum-lock run", (server) => {
     const holder = cli([...on("waited for"), "--", ...jobArgv(beats)]);
     await untilAlive(beats, 1, holder.stderr);
     for (const [signal, code] of [
-      ["SIGINT", 130],
+      ["SIGINT", "SIGINT"],
       ["SIGTERM", 143],
     ] as const) {
       const run = cli([
@@ -332,7 +332,7 @@ await describeWithServer("redis-7", "quorum-lock run", (server) => {
       const until = monotonicMs() + pauseMs;
       await waitUntil({ what: "another moment", timeoutMs: 60_000 }, async () => monotonicMs() >= until);
       run.signal("SIGINT");
-      expect(await run.exited).toBe(130);
+      expect(await run.exited).toBe("SIGINT");
       expect(await only?.cli("EXISTS", "ql:{:k}:l")).toBe(0);
       await only?.cli("DEL", "ql:{:k}:f");
     }

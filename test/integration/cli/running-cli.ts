@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, test as plainTest } from "vitest";
+import type { Ending } from "../../../src/operator/cli/exit-codes.js";
 import { initServers } from "../../support/init-servers.js";
 import { startRedises, type RedisOptions, type RunningRedis } from "../../support/servers/redis-server.js";
 import { waitUntil } from "../../support/servers/wait-until.js";
@@ -24,8 +25,8 @@ const WAITING_LINES = /^quorum-lock: still waiting: .*\n/gm;
 
 export interface RunningCli {
   readonly pid: number;
-  /** The exit code; -1 after a signal. Rejects after a time limit. */
-  readonly exited: Promise<number>;
+  /** The exit code; "SIGINT" after that signal, and -1 after any other. Rejects after a time limit. */
+  readonly exited: Promise<Ending>;
   stdout(): string;
   /**
    * Without the line that says after a second what the first lock waits for, since most tests use new
@@ -165,7 +166,7 @@ function start(args: readonly string[], options: CliOptions): { child: ChildProc
   child.stderr.setEncoding("utf8").on("data", (text: string) => (printed.stderr += text));
   child.stdin.on("error", () => undefined);
   child.stdin.end(options.stdin ?? "");
-  const exited = new Promise<number>((resolve, reject) => {
+  const exited = new Promise<Ending>((resolve, reject) => {
     const timer = setTimeout(() => {
       reject(
         new Error(
@@ -173,9 +174,9 @@ function start(args: readonly string[], options: CliOptions): { child: ChildProc
         ),
       );
     }, EXIT_WITHIN_MS);
-    child.once("close", (code) => {
+    child.once("close", (code, signal) => {
       clearTimeout(timer);
-      resolve(code ?? -1);
+      resolve(signal === "SIGINT" ? signal : (code ?? -1));
     });
   });
   exited.catch(() => undefined);

@@ -68,7 +68,7 @@ test("Ctrl-C stops it quietly", async ({ cli, folder }) => {
   const dashboard = await startDashboard(cli, ["--backend", `sqlite:${join(folder, "locks.db")}`]);
 
   dashboard.signal("SIGINT");
-  expect([await dashboard.exited, dashboard.stderr()]).toEqual([130, ""]);
+  expect([await dashboard.exited, dashboard.stderr()]).toEqual(["SIGINT", ""]);
 });
 
 test("the demo shows held locks, and takes no port that is in use", async ({ cli }) => {

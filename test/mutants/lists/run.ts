@@ -74,7 +74,13 @@ export const RUN_BUGS: readonly Bug[] = [
   },
   {
     name: "a run whose leftover processes were terminated reports a success",
-    edits: [edit(RUN, "if (hasKilledLeftovers(outcome)) return EXIT.leftovers.code;", "")],
+    edits: [
+      edit(
+        RUN,
+        'if (hasKilledLeftovers(outcome)) return wasInterrupted ? "SIGINT" : EXIT.leftovers.code;',
+        "",
+      ),
+    ],
     caughtBy: BY_PROMISES,
   },
   {

@@ -10,7 +10,8 @@ import { createLocker } from "../../../core/api/create-locker.js";
 import type { Locker } from "../../../core/api/locker.js";
 import { faulty } from "../../../testing/faulty-backend.js";
 import type { Arguments } from "../arguments.js";
-import { CommandLineError, EXIT, signalExitCode } from "../exit-codes.js";
+import { CommandLineError, EXIT } from "../exit-codes.js";
+import { exit } from "../exit.js";
 import { wrapped } from "../output/layout.js";
 import { coloursOfStdout, print } from "../output/terminal.js";
 
@@ -26,7 +27,7 @@ const { bold, dim, good, bad } = coloursOfStdout();
 export async function demo(args: Arguments): Promise<number> {
   process.once("SIGINT", () => {
     print("\nStopped. Nothing is left behind: everything ran inside this process.");
-    process.exit(signalExitCode("SIGINT"));
+    void exit("SIGINT");
   });
   const stage = await setStage(args.has("fast") ? FAST : SLOW);
   const adas = await holdWithThree(stage);

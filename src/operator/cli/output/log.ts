@@ -12,7 +12,6 @@ export async function startLog(sources: readonly RawConfig[]): Promise<void> {
 
   const level = readLogLevel(entry);
   const { pino } = await import("pino");
-  // This destination is synchronous, so the last lines are out before the process exits, and they stay in
-  // order with the command's own messages.
+  // With this destination, the last lines are out before the process exits.
   output.log = pino({ level }, { write: writeStderr });
 }

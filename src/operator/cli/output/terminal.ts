@@ -3,6 +3,7 @@
  * non-blocking mode, and a command that shares the pipe could then fail with EAGAIN.
  */
 import { writeSync } from "node:fs";
+import { Writable } from "node:stream";
 import { isatty } from "node:tty";
 import styles, { type CSPair } from "ansi-styles";
 import { Help } from "commander";
@@ -11,6 +12,7 @@ import { sentenceWithoutPasswords } from "../../../core/errors/secrets.js";
 import { formatMs } from "../../../core/errors/format.js";
 import type { Logger } from "../../../core/options/locker.js";
 import { EXIT } from "../exit-codes.js";
+import type { LineQueue } from "./line-queue.js";
 import { printable } from "../../diagnosis/text.js";
 
 /** The width to assume if the terminal reports 0. */
@@ -20,11 +22,6 @@ const STDIN = 0;
 const STDOUT = 1;
 const STDERR = 2;
 const TRY_EVERY_MS = 5;
-/**
- * A message to stderr is dropped after a second, because blocking any longer could delay terminating the
- * command.
- */
-const MAX_MESSAGE_TRIES = 200;
 
 /** The codes that begin and end the styles of {@link coloursOfStdout}. */
 // oxlint-disable-next-line no-control-regex -- what colours are made of
@@ -36,7 +33,7 @@ type Colours = Readonly<
 
 /** Prints to stdout, however slow the reader is. Exits if that fails, silently if the pipe was closed. */
 export function print(text: string): void {
-  const error = write(STDOUT, `${text}\n`, Infinity);
+  const error = write(STDOUT, `${text}\n`);
   if (error === undefined) return;
   // 128 + SIGPIPE
   if (error === "EPIPE") process.exit(141);
@@ -49,8 +46,14 @@ export function printJson(report: object): void {
   print(JSON.stringify(report, undefined, 2));
 }
 
-/** The log of `--log-level`. It takes all messages too, so that stderr has only JSON lines. */
-export const output: { log: Logger | undefined } = { log: undefined };
+interface Output {
+  /** The log of `--log-level`. It takes all messages too, so that stderr has only JSON lines. */
+  log?: Logger;
+  /** Takes everything for stderr, if the command must never wait for a reader. */
+  queue?: LineQueue;
+}
+
+export const output: Output = {};
 
 /** `level` and `fields` only show in a log. */
 export function printError(
@@ -64,7 +67,7 @@ export function printError(
   const text = `quorum-lock: ${message}`;
   // Logs and scripts get a single line. On a terminal it is wrapped, which would otherwise happen mid-word.
   // Commander is loaded anyway, unlike the libraries of `layout.ts`.
-  write(STDERR, `${isatty(STDERR) ? new Help().boxWrap(text, proseColumns()) : text}\n`);
+  writeStderr(`${isatty(STDERR) ? new Help().boxWrap(text, proseColumns()) : text}\n`);
 }
 
 /** For routine messages. Under cron, any output would be mailed to the administrator. */
@@ -117,13 +120,30 @@ export function canAsk(): boolean {
 }
 
 export function writeStderr(text: string): void {
-  write(STDERR, text);
+  if (output.queue === undefined) write(STDERR, text);
+  else output.queue.push(harmless(text));
+}
+
+/**
+ * Sends whatever is written to `process.stderr` through {@link writeStderr}. Drivers only need to look at
+ * Node's own stream to make the pipe non-blocking, and Node doesn't undo that if we end by a signal.
+ */
+export function replaceStderrStream(): void {
+  const stream = new Writable({
+    write(bytes: Buffer, _, done): void {
+      writeStderr(bytes.toString());
+      done();
+    },
+  });
+  Object.defineProperty(process, "stderr", {
+    value: Object.assign(stream, { fd: STDERR, isTTY: isatty(STDERR) }),
+  });
 }
 
 /** Writes the whole text, or returns the code of the error that stopped it. */
-function write(fd: number, text: string, maxTries = MAX_MESSAGE_TRIES): string | undefined {
+function write(fd: number, text: string): string | undefined {
   let rest = Buffer.from(harmless(text));
-  for (let tries = 0; rest.length > 0 && tries < maxTries; tries++) {
+  while (rest.length > 0) {
     try {
       rest = rest.subarray(writeSync(fd, rest));
     } catch (error) {

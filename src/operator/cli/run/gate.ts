@@ -13,7 +13,7 @@ import type { Writable } from "node:stream";
 import { fileURLToPath } from "node:url";
 import { LOCK_VARIABLES } from "../../../config/schema.js";
 import { helperEnvironment } from "./helper-environment.js";
-import { CommandLineError, EXIT, signalExitCode } from "../exit-codes.js";
+import { CommandLineError, endingAfter, EXIT, type Ending } from "../exit-codes.js";
 import { send } from "./process-group.js";
 
 export interface Command {
@@ -25,8 +25,8 @@ export interface Command {
 
 export interface GatedCommand {
   readonly pid: number;
-  /** Resolves to the exit code, or 128 + n after signal n. Never rejects. */
-  readonly ended: Promise<number>;
+  /** Resolves to the exit code, or 128 + n after any signal n but SIGINT. Never rejects. */
+  readonly ended: Promise<Ending>;
   open(): void;
   /** Signals the command alone. Don't call it after the exit, when the process id may have been reused. */
   signal(name: NodeJS.Signals): void;
@@ -52,8 +52,8 @@ export async function startGated(command: Command, shell: string = SHELL): Promi
       stdio: ["inherit", "inherit", "inherit", "pipe"],
       env: startEnv,
     });
-    const ended = new Promise<number>((resolve) => {
-      child.once("exit", (code, signal) => resolve(signal === null ? (code ?? 0) : signalExitCode(signal)));
+    const ended = new Promise<Ending>((resolve) => {
+      child.once("exit", (code, signal) => resolve(signal === null ? (code ?? 0) : endingAfter(signal)));
     });
     await once(child, "spawn");
     const gate = child.stdio[3] as Writable;

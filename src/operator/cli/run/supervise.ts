@@ -16,6 +16,7 @@ import { explained, explainOutage } from "../../../core/errors/explain-outage.js
 import { formatKey, formatList, formatMs } from "../../../core/errors/format.js";
 import type { Locker } from "../../../core/api/locker.js";
 import type { JoinedLease } from "../../../core/locker/lease/several-keys.js";
+import { exitCodeOf, type Ending } from "../exit-codes.js";
 import { endingInstants, type EndingInstants, type EndingTimes } from "./kill-deadlines.js";
 import type { GatedCommand } from "./gate.js";
 import { groupOf, livingGroups, signalAll, signalGroup, terminateAll } from "./process-group.js";
@@ -64,6 +65,8 @@ export interface Outcome {
   /** The command itself exited with 0, and nothing had asked it to stop. Any `cause` came after that. */
   readonly hasSucceeded: boolean;
   readonly cause: TerminationCause | undefined;
+  /** SIGINT has killed the command, has made us kill it, or has ended our wait for its processes. */
+  readonly wasInterrupted: boolean;
   /** If any process is still running, the lock must not be released. */
   readonly allGone: boolean;
 }
@@ -100,6 +103,7 @@ export class Supervisor implements WatchdogEvents {
   /** A command that is asked to stop may exit with 0 before it has finished. */
   #isAskedToStop = false;
   #wasHungUp = false;
+  #wasInterrupted = false;
   #hasSucceeded = false;
   #timeoutAt: SharedInstant | undefined;
   #lingerUntil: SharedInstant | undefined;
@@ -131,7 +135,7 @@ export class Supervisor implements WatchdogEvents {
         this.#check();
       }),
     ];
-    void command.ended.then((exitCode) => this.#handleExit(exitCode));
+    void command.ended.then((ending) => this.#handleExit(ending));
 
     watchdog.reportTo(this);
     this.#check();
@@ -157,7 +161,10 @@ export class Supervisor implements WatchdogEvents {
     if (!this.#hasSucceeded || this.#termination !== undefined) this.#parts.onStopping();
   }
 
-  #handleExit(exitCode: number): void {
+  #handleExit(ending: Ending): void {
+    const exitCode = exitCodeOf(ending);
+    this.#wasInterrupted ||= ending === "SIGINT";
+
     // If this process was stalled, the watchdog may have sent SIGTERM without our knowing yet.
     const wasLeftAlone = !this.#isAskedToStop && !this.#isLosingLock();
     this.#exitCode = exitCode;
@@ -177,6 +184,7 @@ export class Supervisor implements WatchdogEvents {
 
   /** The signal isn't forwarded. If it killed the remaining processes, they would seem to have finished. */
   #stopWaiting(signal: NodeJS.Signals): void {
+    this.#wasInterrupted ||= signal === "SIGINT";
     this.#lingerUntil = instantIn(0);
     this.#check();
     if (signal === "SIGINT") this.#interruptedAt = instantIn(0);
@@ -298,12 +306,12 @@ export class Supervisor implements WatchdogEvents {
     if (askedBy === "us") terminateAll(this.#group);
     this.#updateWatchdog();
     this.#noteStop();
-    // Print last. Writing blocks if nobody reads stderr, and that must not delay the signals.
     printError(this.#terminationText(cause));
   }
 
   #kill(): void {
     const isFirst = this.#termination === undefined;
+    this.#wasInterrupted = true;
     this.#termination = { cause: this.#termination?.cause ?? "interrupted", killAt: instantIn(0) };
     this.#updateWatchdog();
     this.#check();
@@ -317,6 +325,7 @@ export class Supervisor implements WatchdogEvents {
       exitCode: this.#exitCode,
       hasSucceeded: this.#hasSucceeded,
       cause: this.#termination?.cause,
+      wasInterrupted: this.#wasInterrupted,
       allGone,
     });
   }

@@ -1,6 +1,6 @@
 /** What `quorum-lock run` promises, whatever its options, its command and the faults. */
 import { describe, expect, test } from "vitest";
-import { EXIT, signalExitCode } from "../../../../../src/operator/cli/exit-codes.js";
+import { endingAfter, EXIT, type Ending } from "../../../../../src/operator/cli/exit-codes.js";
 import { fc } from "../../../../support/fast-check.js";
 import { scenario, WORST_CASES, type Fault, type Scenario } from "./scenario.js";
 import { MAX_VALIDITY_MS } from "./servers.js";
@@ -32,6 +32,13 @@ const PROPERTIES: Readonly<Record<string, (history: History, scenario: Scenario)
     const givenMs = (last?.leftoverSignalledMs ?? Infinity) - (last?.ended?.atMs ?? 0);
     return givenMs > LINGER_AFTER_SUCCESS_MS - REACTION_MS;
   },
+
+  "Ctrl-C that kills the command stops the calling script, unless the run reports a loss or a timeout": ({
+    attempts,
+    exitCode,
+  }) =>
+    attempts.at(-1)?.ended?.code !== 130 ||
+    [undefined, "SIGINT", EXIT.lost.code, EXIT.timedOut.code].some((each) => each === exitCode),
 
   "the command starts only once, unless it leads": ({ attempts }, { mode }) =>
     mode.includes("--leader") || attempts.length <= 1,
@@ -76,7 +83,7 @@ function itKeepsItsPromises(scenarios: number): void {
 function truthfulCodes(
   { attempts, faults }: History,
   { mode, rival, timeoutMs, child }: Scenario,
-): readonly number[] {
+): readonly Ending[] {
   const last = attempts.at(-1);
   const userSignals = faults.flatMap((fault) =>
     fault.kind === "signal" && fault.signal !== "SIGTSTP" ? [fault.signal] : [],
@@ -98,9 +105,7 @@ function truthfulCodes(
   return [
     wasLeftAlone && last.ended?.code,
     wasLeftAlone && last.ended?.code === 0 && hasLeftovers && EXIT.leftovers.code,
-    ...userSignals.map(signalExitCode),
-    // A second Ctrl-C kills a command that is still waiting at its gate.
-    last === undefined && isForwarded("SIGKILL") && signalExitCode("SIGKILL"),
+    ...userSignals.map(endingAfter),
     mayLoseLock && !mode.includes("--leader") && EXIT.lost.code,
     mayHaveWaited && mayLoseLock && EXIT.unavailable.code,
     mayHaveWaited &&
@@ -108,7 +113,7 @@ function truthfulCodes(
       (mode.includes("--min-hold") ? EXIT.ok : EXIT.held).code,
     ranMs > (timeoutMs ?? Infinity) - REACTION_MS && EXIT.timedOut.code,
     killedWatchdogs > 3 && EXIT.internal.code,
-  ].filter((code) => typeof code === "number");
+  ].filter((code) => code !== false && code !== undefined);
 }
 
 /** True if the command itself exited with 0, and nobody had asked it or quorum-lock to stop by then. */
@@ -145,7 +150,7 @@ const PLAIN: Scenario = {
   faults: [],
 };
 
-test.each<readonly [string, Partial<Scenario> & Oddities, exitCode: number | undefined, log: RegExp]>([
+test.each<readonly [string, Partial<Scenario> & Oddities, exitCode: Ending | undefined, log: RegExp]>([
   [
     "forgives the deaths of watchdogs once one has run for a minute",
     {
@@ -165,10 +170,40 @@ test.each<readonly [string, Partial<Scenario> & Oddities, exitCode: number | und
     /process groups \d+ could not be killed/,
   ],
   [
-    "fails if the command itself survives a second Ctrl-C",
+    "keeps its lock and ends by SIGINT if the command itself survives a second Ctrl-C",
     { isForeign: true, faults: [ctrlC(500), ctrlC(1_000)] },
-    EXIT.internal.code,
+    "SIGINT",
     /could not be killed/,
+  ],
+  [
+    "ends by SIGINT after a second Ctrl-C",
+    { faults: [ctrlC(500), ctrlC(1_000)] },
+    "SIGINT",
+    /dies of SIGKILL/,
+  ],
+  [
+    "ends by SIGINT if that has killed the command",
+    { command: { ...stubborn(10_000), onSignal: "dies" }, faults: [ctrlC(500)] },
+    "SIGINT",
+    /the command dies of SIGINT/,
+  ],
+  [
+    "keeps the exit code of a command that handles Ctrl-C",
+    { command: { ...stubborn(2_000), exitCode: 3 }, faults: [ctrlC(500)] },
+    3,
+    /the command gets SIGINT/,
+  ],
+  [
+    "ends by SIGINT while it waits for the lock",
+    { rival: { key: "a", forMs: 9_000 }, faults: [{ ...ctrlC(500), isFromLaunch: true }] },
+    "SIGINT",
+    /a rival holds/,
+  ],
+  [
+    "still reports a lost lock after Ctrl-C has cut the grace period short",
+    { faults: [{ ...at(500), kind: "forced release", key: 0 }, ctrlC(2_700)] },
+    EXIT.lost.code,
+    /was revoked[^]*gets SIGINT\n.*the command dies of SIGKILL/,
   ],
   [
     "cuts the grace period short on Ctrl-C, and still reports the timeout",
@@ -204,7 +239,7 @@ test.each<readonly [string, Partial<Scenario> & Oddities, exitCode: number | und
       [
         `ends that wait on ${signal}`,
         { ...leaving(9_000), faults: [{ ...at(2_000), kind: "signal", signal }] as Fault[] },
-        EXIT.leftovers.code,
+        signal === "SIGINT" ? signal : EXIT.leftovers.code,
         / 2\.[01]\d+s +its child .* dies of SIGTERM/,
       ] as const,
   ),
