@@ -113,9 +113,9 @@ test("reads a file up to the limit, and refuses a larger one, an endless one and
     return readFile({ text: join(folder, "locks.yaml"), place }, {});
   };
 
-  const largest = "ttl: 5s #".padEnd(LIMITS.maxConfigBytes, "-");
+  const largest = "ttl: 5s #".padEnd(32 * 1024, "-");
   expect((await reading(largest)).settings.get("ttl")?.text).toBe("5s");
-  const tooLarge = { code: "INVALID_CONFIG", rule: "at most 128 KiB" };
+  const tooLarge = { code: "INVALID_CONFIG", rule: "at most 32 KiB" };
   await expect(reading(`${largest}-`)).rejects.toMatchObject(tooLarge);
   await expect(readFile({ text: "/dev/zero", place }, {})).rejects.toMatchObject(tooLarge);
   await expect(reading(Buffer.from("\ufeffttl: 5s", "utf16le"))).rejects.toThrow("saved as UTF-8");

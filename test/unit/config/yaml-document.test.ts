@@ -86,11 +86,31 @@ test.for(["*hunter2", "@hunter2", '"hunter2', '"\\hunter2"', "|hunter2", "hunter
   },
 );
 
-test("refuses a second document, unless it is empty", () => {
-  for (const separator of ["---", "...", "...\n---"])
-    expect(messageOf(() => read({ yaml: `ttl: 5s\n${separator}\nprefix: a` }))).toContain(
-      "one YAML document",
-    );
-  for (const yaml of ["---\nttl: 5s\n---\n# the end", "%YAML 1.1\n---\nttl: 5s\n...\n"])
-    expect(read({ yaml }).options).toEqual({ ttlMs: 5_000 });
+test.for([
+  "---\nprefix: a",
+  "...\nprefix: a",
+  "...\n---\nprefix: a",
+  "---\n# nothing for this stage\n---\nprefix: a",
+  "---\n...\n---\n---\nprefix: a",
+  "--- null\n---\nprefix: a",
+  "---\nprefix:a",
+])("refuses a second document with content: %j", (rest) => {
+  expect(messageOf(() => read({ yaml: `ttl: 5s\n${rest}` }))).toContain("must be one YAML document");
+});
+
+test("refuses an error in a document that has no content", () => {
+  expect(messageOf(() => read({ yaml: "ttl: 5s\n--- !include" }))).toContain("2:5: the file must be written");
+  expect(messageOf(() => read({ yaml: "%prefix a\n" }))).toContain("1:1: the file must be valid YAML");
+});
+
+test.for([
+  "---\nttl: 5s\n---\n# the end",
+  "%YAML 1.1\n---\nttl: 5s\n...\n",
+  "---\n# nothing for this stage\n---\nttl: 5s\n---\n---\n",
+])("reads the only document with content in %j", (yaml) => {
+  expect(read({ yaml }).options).toEqual({ ttlMs: 5_000 });
+});
+
+test("a file of empty documents sets nothing", () => {
+  expect(read({ yaml: "---\n# ttl: 5s\n---\n" })).toEqual(read({}));
 });
