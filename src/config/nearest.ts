@@ -39,6 +39,11 @@ export function nearest(word: string, known: readonly string[], share = 2): stri
   return best?.candidate;
 }
 
+/** True if at most one letter is missing, added, replaced or swapped with its neighbor. */
+export function isTypoOf(word: string, meant: string): boolean {
+  return editsBetween(word, meant, 1) <= 1;
+}
+
 /** The edit distance, counting a transposition as one edit. Infinity if it exceeds `max`. */
 function editsBetween(a: string, b: string, max: number): number {
   if (a === b) return 0;

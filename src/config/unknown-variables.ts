@@ -5,11 +5,12 @@
  */
 import { DOCS, InvalidConfigError, formatValue, placeText } from "../core/errors/errors.js";
 import { NOT_SHOWN, type RawConfig } from "./entry.js";
-import { misspelled, nearest } from "./nearest.js";
+import { isTypoOf, misspelled, nearest } from "./nearest.js";
 import {
   FIELD_NAMES,
   fieldVariableOf,
   LOCK_VARIABLES,
+  RUN_FLAGS,
   upper,
   VARIABLES,
   variableOf,
@@ -45,6 +46,11 @@ const PREFIX_ADVICE =
   "pass --prefix, or set prefix in quorum-lock.yaml or in the options of openLocker(). " +
   "A new prefix moves the locks, so stop all clients that use them first";
 
+const BACKEND_ADVICE =
+  `list the URLs in ${variableOf("backends")}. ` +
+  `A backend's variables are numbered, as in ${fieldVariableOf(1, "password")}, ` +
+  `and end in ${FIELD_NAMES.map(upper).join(", ")}`;
+
 /** Returns the warnings, or throws an `InvalidConfigError`. Neither shows a value, which may be secret. */
 export function checkUnknownVariables(sources: readonly RawConfig[]): readonly string[] {
   const isExpanded = (name: string): boolean =>
@@ -75,16 +81,22 @@ function rejectIfDangerous(name: string): void {
       `set ${field} for each backend, in its URL or as ${fieldVariableOf(1, field)} and so on`,
     );
 
+  // If QUORUM_LOCK_MIN_HOLD=5m were ignored, a cron job would run on every host.
+  const flag = RUN_FLAGS.find((each) => isNamed(each));
+  if (flag !== undefined) throw notASetting(`pass ${flag} to quorum-lock run`);
+
   const [, number] = OF_BACKEND.exec(wordsOf(name)) ?? [];
-  if (number === undefined) return;
-  const properties = FIELD_NAMES.map((each) => fieldVariableOf(Number(number || 1), each));
-  const near = nearestVariable(name, properties);
-  if (near !== undefined) throw misspelled(place, name, near);
-  throw notASetting(
-    `list the URLs in ${variableOf("backends")}. ` +
-      `A backend's variables are numbered, as in ${fieldVariableOf(1, "password")}, ` +
-      `and end in ${FIELD_NAMES.map(upper).join(", ")}`,
-  );
+  if (number !== undefined) {
+    const properties = FIELD_NAMES.map((each) => fieldVariableOf(Number(number || 1), each));
+    const near = nearestVariable(name, properties);
+    throw near === undefined ? notASetting(BACKEND_ADVICE) : misspelled(place, name, near);
+  }
+
+  // These three choose the locks, so a typo does as much harm as ignoring the variable itself.
+  const isNearly = (meant: string): boolean => isTypoOf(lettersOf(name), lettersOf(meant));
+  if (isNearly("prefix")) throw notASetting(PREFIX_ADVICE);
+  const meant = [variableOf("backends"), variableOf("config")].find(isNearly);
+  if (meant !== undefined) throw misspelled(place, name, meant);
 }
 
 function warningAbout(name: string): string {
