@@ -3,7 +3,7 @@
  * own.
  */
 import { chmodSync, chownSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { devNull, tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { readFile } from "../../../src/config/file.js";
@@ -62,6 +62,36 @@ describe.skipIf(process.platform === "win32")("the file of the working directory
     await expect(found()).rejects.toThrow(
       "quorum-lock.yaml:1:1: the file must be a readable YAML file (EISDIR)",
     );
+  });
+
+  test("is not skipped if it is a link that leads nowhere", async () => {
+    rmSync(file);
+    symlinkSync("unmounted/locks.yaml", "quorum-lock.yml");
+    await expect(found()).rejects.toThrow(
+      "quorum-lock.yml:1:1: the file must be a readable YAML file (ENOENT)",
+    );
+  });
+
+  test("is not skipped if the directory can't be entered, and the error says how to do without it", async () => {
+    const directory = process.cwd();
+    // This loads the parser, which the other user may not be allowed to read.
+    await found();
+    chmodSync(folder, 0);
+    if (isRoot) process.seteuid?.(OTHER_USER);
+    try {
+      for (const env of [{}, { QUORUM_LOCK_CONFIG: "locks.yaml" }]) {
+        const reading = readFile(undefined, env);
+        await expect(reading).rejects.toMatchObject({ code: "INVALID_CONFIG" });
+        await expect(reading).rejects.toThrow(
+          `the working directory "${directory}" can't be entered (EACCES)`,
+        );
+        await expect(reading).rejects.toThrow(`set it to ${devNull}, or pass file: false`);
+      }
+      expect((await readFile(undefined, { QUORUM_LOCK_CONFIG: devNull })).settings.size).toBe(0);
+    } finally {
+      if (isRoot) process.seteuid?.(0);
+      chmodSync(folder, 0o700);
+    }
   });
 
   test("is read regardless of its permissions if it is named explicitly", async () => {
