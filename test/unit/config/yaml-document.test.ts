@@ -114,3 +114,46 @@ test.for([
 test("a file of empty documents sets nothing", () => {
   expect(read({ yaml: "---\n# ttl: 5s\n---\n" })).toEqual(read({}));
 });
+
+const withPassword = (text: string): string =>
+  `backends:\n  - url: redis://a\n    password: ${text}\n    name: a`;
+
+test.for(["#x7", "&x7", "*x7", "@x7", "%x7", "[x7", "{x7", "[x7]", "{x7}", "]x7", ">x7", "x7:", '"\\q"'])(
+  "advises quotes for the password %s, and they help",
+  (password) => {
+    const message = messageOf(() => read({ yaml: withPassword(password) }));
+    expect(message).toContain("quotes");
+    expect(message).not.toContain("x7");
+    expect(read({ yaml: withPassword(`'${password}'`) }).backends[0]?.fields.password).toBe(password);
+  },
+);
+
+test.for([
+  "backends:\n  - memory:",
+  "backends:\n  - noop:",
+  "backends: [memory:]",
+  "backends:\n  - memory:\n    name: a",
+  "backends:\n  - url: memory:",
+  "backends: [redis://${HOST}]",
+  "backends: [{ url: redis://a, password: a,b }]",
+  "label: #1",
+])("advises quotes for %j", (yaml) => {
+  expect(messageOf(() => read({ yaml }))).toContain("quotes");
+});
+
+test.for([
+  ["backends:\n\t- redis://a", "not tabs"],
+  ["backends:\n  - url: redis://a\n  \tname: a", "indented with spaces"],
+  ["retry:\n  count: 1\n delay: 1s", "as far as the other lines"],
+  ["ttl:5s\nwait: 5s", "a colon and a space"],
+  ["backends:\n  - redis:", 'unknown key "redis"'],
+  ["prefix:\n# a comment", "remove it from the file"],
+] as const)("advises no quotes for %j", ([yaml, cause]) => {
+  const message = messageOf(() => read({ yaml }));
+  expect(message).toContain(cause);
+  expect(message).not.toContain("quote");
+});
+
+test.for(["ttl: 5s\n  wait: 5s", "label: a: b"])("names both causes of the error in %j", (yaml) => {
+  expect(messageOf(() => read({ yaml }))).toMatch(/indentation.*quotes/);
+});
