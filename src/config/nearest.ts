@@ -1,26 +1,25 @@
 /** "Did you mean" suggestions for misspelled names. */
 import { InvalidConfigError, formatValue, placeText, type ConfigPlace } from "../core/errors/errors.js";
+import { HIDDEN_NAME, isPlainWord } from "../core/errors/secrets.js";
 import { FIELD_NAMES, type FieldName } from "./schema.js";
 
+/** The name is only shown if it is a plain word, so `place` must not contain any other. */
 export function unknownName(place: ConfigPlace, name: string, known: readonly string[]): InvalidConfigError {
+  const shown = isPlainWord(name) ? formatValue(name) : HIDDEN_NAME;
   const near = nearest(name, known);
-  if (near !== undefined) return misspelled(place, name, near);
+  if (near !== undefined) return misspelled(place, shown, near);
   const rule = `one of ${known.join(", ")}`;
-  return new InvalidConfigError(
-    place,
-    rule,
-    formatValue(name),
-    `${unknownText(place, name)}; expected ${rule}`,
-  );
+  return new InvalidConfigError(place, rule, shown, `${unknownText(place, shown)}; expected ${rule}`);
 }
 
-export function misspelled(place: ConfigPlace, name: string, meant: string): InvalidConfigError {
-  const message = `${unknownText(place, name)} (did you mean ${meant}?)`;
-  return new InvalidConfigError(place, `spelled ${meant}`, formatValue(name), message);
+/** `shown` is the name as a message may show it. */
+export function misspelled(place: ConfigPlace, shown: string, meant: string): InvalidConfigError {
+  const message = `${unknownText(place, shown)} (did you mean ${meant}?)`;
+  return new InvalidConfigError(place, `spelled ${meant}`, shown, message);
 }
 
-function unknownText(place: ConfigPlace, name: string): string {
-  return `${placeText(place)}: unknown ${place.kind === "file" ? "key" : "name"} ${formatValue(name)}`;
+function unknownText(place: ConfigPlace, shown: string): string {
+  return `${placeText(place)}: unknown ${place.kind === "file" ? "key" : "name"} ${shown}`;
 }
 
 /** The property of a backend with this name. Throws an `InvalidConfigError` for an unknown one. */

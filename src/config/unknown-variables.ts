@@ -64,7 +64,7 @@ export function checkUnknownVariables(sources: readonly RawConfig[]): readonly s
 }
 
 function rejectIfDangerous(name: string): void {
-  const place = { kind: "variable", name } as const;
+  const place = { kind: "variable", name: shownName(name) } as const;
   const notASetting = (advice: string): InvalidConfigError => {
     const message = `${placeText(place)} is not a setting: unset it, and ${advice}`;
     return new InvalidConfigError(place, `unset (${advice})`, NOT_SHOWN, message);
@@ -72,7 +72,7 @@ function rejectIfDangerous(name: string): void {
   const isNamed = (...names: readonly string[]): boolean => names.map(lettersOf).includes(lettersOf(name));
 
   const variable = VARIABLES.find((each) => isNamed(each, ...(VARIABLE_SYNONYMS[each] ?? [])));
-  if (variable !== undefined) throw misspelled(place, name, variable);
+  if (variable !== undefined) throw misspelled(place, formatValue(place.name), variable);
 
   const field = FIELD_NAMES.find((each) => isNamed(each, ...(FIELD_SYNONYMS[each] ?? [])));
   if (field === "prefix") throw notASetting(PREFIX_ADVICE);
@@ -89,20 +89,28 @@ function rejectIfDangerous(name: string): void {
   if (number !== undefined) {
     const properties = FIELD_NAMES.map((each) => fieldVariableOf(Number(number || 1), each));
     const near = nearestVariable(name, properties);
-    throw near === undefined ? notASetting(BACKEND_ADVICE) : misspelled(place, name, near);
+    throw near === undefined ? notASetting(BACKEND_ADVICE) : misspelled(place, formatValue(place.name), near);
   }
 
   // These three choose the locks, so a typo does as much harm as ignoring the variable itself.
   const isNearly = (meant: string): boolean => isTypoOf(lettersOf(name), lettersOf(meant));
   if (isNearly("prefix")) throw notASetting(PREFIX_ADVICE);
   const meant = [variableOf("backends"), variableOf("config")].find(isNearly);
-  if (meant !== undefined) throw misspelled(place, name, meant);
+  if (meant !== undefined) throw misspelled(place, formatValue(place.name), meant);
 }
 
 function warningAbout(name: string): string {
   const near = nearestVariable(name, VARIABLES);
   const hint = near === undefined ? `see ${DOCS}/reference/configuration.md` : `did you mean ${near}?`;
-  return `WARNING: variable ${formatValue(name)} is not a setting, and is ignored (${hint})`;
+  return `WARNING: variable ${formatValue(shownName(name))} is not a setting, and is ignored (${hint})`;
+}
+
+/**
+ * A name ends at the first "=". So after `NAME:value` in a Compose file, it contains the value up to its own
+ * "=", as in `redis://:password@host?db`.
+ */
+function shownName(name: string): string {
+  return name.replace(/(?<=[\w.-][^\w.-]).+/s, "…");
 }
 
 function nearestVariable(name: string, variables: readonly string[]): string | undefined {

@@ -35,12 +35,23 @@ export function withoutPasswords(value: string): string {
   return value.replace(LOGIN, "$1***@").replace(LOGIN_ALONE, "$1***").replace(NAMED, "$1***");
 }
 
+/**
+ * Whether an unknown name may be shown. After a slip such as a stray colon, the name is a whole URL or a part
+ * of a password. None of our names has a digit, and most passwords have one.
+ */
+export function isPlainWord(name: string): boolean {
+  return /^[a-z_][a-z_.-]{0,39}$/i.test(name);
+}
+
+/** Stands for a name that is no plain word. */
+export const HIDDEN_NAME = "(not shown)";
+
 /** Hides a URL's credentials, even if the scheme is missing, and the values of all its parameters. */
 export function redactedUrl(url: string): string {
   return (
     url
-      // In ?password=a@b, what follows the "@" is no host.
-      .replace(/([?&]\w*password=)[^&]*/gi, "$1***")
+      // In ?password=a@b, what follows the "@" is no host. In ?password=a&b, what follows the "&" is no name.
+      .replace(/([?&]\w*password=).*?(?=&[a-z_.-]+=|$)/gis, "$1***")
       .replace(/^([a-z][a-z0-9+.-]*:\/\/)?.*@/is, "$1***@")
       .replace(/([?&][^=&]*=)[^&]*/gs, "$1***")
   );

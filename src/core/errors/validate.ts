@@ -1,5 +1,6 @@
 /** Argument checks that the locker, the adapters and the guards share. */
 import { formatValue, InvalidOptionError, type OptionName, type Range } from "./errors.js";
+import { HIDDEN_NAME, isPlainWord } from "./secrets.js";
 
 /**
  * The names for {@link rejectUnknownOptions}. The compiler rejects a list that lacks one of `Options`, or
@@ -17,18 +18,20 @@ export function rejectUnknownOptions(options: object, known: ReadonlySet<string>
   if (typeof options !== "object" || options === null || Array.isArray(options))
     throw new InvalidOptionError("options", "an object", options);
 
-  for (const option of Object.keys(options)) {
-    const value: unknown = Reflect.get(options, option);
+  for (const name of Object.keys(options)) {
+    const value: unknown = Reflect.get(options, name);
+    const isShown = known.has(name) || isPlainWord(name);
+    const option = isShown ? name : HIDDEN_NAME;
     if (value === null) throw new InvalidOptionError(option, "omitted rather than null", null);
-    if (!known.has(option)) {
+    if (!known.has(name)) {
       // The value is not shown, because it may be a password that was meant for the client.
-      const meansRetry = known.has("retry") && /^(max)?retr(y|ies)/i.test(option);
+      const meansRetry = known.has("retry") && /^(max)?retr(y|ies)/i.test(name);
       const rule = meansRetry ? "retry: { count, delayMs }" : `one of ${which}: ${[...known].join(", ")}`;
       throw new InvalidOptionError(
         option,
         rule,
         typeof value,
-        `unknown option ${formatValue(option)}; expected ${rule}`,
+        `unknown option ${isShown ? formatValue(name) : HIDDEN_NAME}; expected ${rule}`,
       );
     }
   }

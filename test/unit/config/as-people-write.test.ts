@@ -70,7 +70,7 @@ test.for([
   ["ttl: ${MY-TTL}", "${NAME} or ${NAME:-default}"],
   ["tll: &a 5s\nwait: *a", 'unknown key "tll"'],
   ["defaults: &a { ttl: 5s }", 'unknown key "defaults"'],
-  ['a: &a { prefix: staging }\n"<<": *a', 'unknown key "<<"'],
+  ['a: &a { prefix: staging }\n"<<": *a', "2:1: the file: unknown key"],
   ["ttl: 5s\n<<: wait", "2:1: the file must be valid YAML"],
   [
     "ttl:\u00a05s",
