@@ -17,7 +17,7 @@ const NAME_AND_DEFAULT = /^([A-Za-z_]\w*)(?::-((?:(?!\$\{).)*))?$/s;
 const FORMS = "a string in which ${NAME} or ${NAME:-default} names a variable, and $${ is a literal ${";
 
 const UNSET_IN_SECRET =
-  "a ${…} that is not set (its name is not shown, because it may be part of a password; write $${ for a literal ${)";
+  "a ${…} that is not set (its name may be part of a password; write $${ for a literal ${)";
 
 /** Throws an `InvalidConfigError`. */
 export function expandVariables(entry: Entry, variables: Variables): Entry {
@@ -25,7 +25,7 @@ export function expandVariables(entry: Entry, variables: Variables): Entry {
   return { ...entry, text };
 }
 
-/** Any variable in a URL may hold a password, so errors show the names of its variables instead of its text. */
+/** Any variable in a URL may hold a password, so errors show their names instead of the URL. */
 export function expandUrl(entry: Entry, variables: Variables): Entry {
   const loginEnd = entry.text.lastIndexOf("@");
   const parameterStart = entry.text.search(/password=/i);

@@ -102,7 +102,7 @@ test("a password that a slip has turned into a name appears in no part of an err
   );
 });
 
-test.for([1, null])("nor does one in the name of an option whose value is %j", async (value) => {
+test.for([[1], [null]])("nor does one in the name of an option whose value is %j", async ([value]) => {
   const error: unknown = await loadConfig({ [urlWith("Q7x")]: value }).catch((thrown: unknown) => thrown);
   expect(error).toMatchObject({ code: "INVALID_OPTION" });
   expect(wholeOf(error)).not.toContain("Q7x");

@@ -143,7 +143,9 @@ test.for([
 
 test.for([
   ["backends:\n\t- redis://a", "not tabs"],
-  ["backends:\n  - url: redis://a\n  \tname: a", "indented with spaces"],
+  ["backends:\n  - url: redis://a\n  \tname: a", "not tabs"],
+  ["backends: [\n\tredis://a\n]", "not tabs"],
+  ["backends:\n  - url: redis://a\n    memory: 5", 'unknown key "memory"'],
   ["retry:\n  count: 1\n delay: 1s", "as far as the other lines"],
   ["ttl:5s\nwait: 5s", "a colon and a space"],
   ["backends:\n  - redis:", 'unknown key "redis"'],
