@@ -86,11 +86,76 @@ test.for(["*hunter2", "@hunter2", '"hunter2', '"\\hunter2"', "|hunter2", "hunter
   },
 );
 
-test("refuses a second document, unless it is empty", () => {
-  for (const separator of ["---", "...", "...\n---"])
-    expect(messageOf(() => read({ yaml: `ttl: 5s\n${separator}\nprefix: a` }))).toContain(
-      "one YAML document",
-    );
-  for (const yaml of ["---\nttl: 5s\n---\n# the end", "%YAML 1.1\n---\nttl: 5s\n...\n"])
-    expect(read({ yaml }).options).toEqual({ ttlMs: 5_000 });
+test.for([
+  "---\nprefix: a",
+  "...\nprefix: a",
+  "...\n---\nprefix: a",
+  "---\n# nothing for this stage\n---\nprefix: a",
+  "---\n...\n---\n---\nprefix: a",
+  "--- null\n---\nprefix: a",
+  "---\nprefix:a",
+])("refuses a second document with content: %j", (rest) => {
+  expect(messageOf(() => read({ yaml: `ttl: 5s\n${rest}` }))).toContain("must be one YAML document");
+});
+
+test("refuses an error in a document that has no content", () => {
+  expect(messageOf(() => read({ yaml: "ttl: 5s\n--- !include" }))).toContain("2:5: the file must be written");
+  expect(messageOf(() => read({ yaml: "%prefix a\n" }))).toContain("1:1: the file must be valid YAML");
+});
+
+test.for([
+  "---\nttl: 5s\n---\n# the end",
+  "%YAML 1.1\n---\nttl: 5s\n...\n",
+  "---\n# nothing for this stage\n---\nttl: 5s\n---\n---\n",
+])("reads the only document with content in %j", (yaml) => {
+  expect(read({ yaml }).options).toEqual({ ttlMs: 5_000 });
+});
+
+test("a file of empty documents sets nothing", () => {
+  expect(read({ yaml: "---\n# ttl: 5s\n---\n" })).toEqual(read({}));
+});
+
+const withPassword = (text: string): string =>
+  `backends:\n  - url: redis://a\n    password: ${text}\n    name: a`;
+
+test.for(["#x7", "&x7", "*x7", "@x7", "%x7", "[x7", "{x7", "[x7]", "{x7}", "]x7", ">x7", "x7:", '"\\q"'])(
+  "advises quotes for the password %s, and they help",
+  (password) => {
+    const message = messageOf(() => read({ yaml: withPassword(password) }));
+    expect(message).toContain("quotes");
+    expect(message).not.toContain("x7");
+    expect(read({ yaml: withPassword(`'${password}'`) }).backends[0]?.fields.password).toBe(password);
+  },
+);
+
+test.for([
+  "backends:\n  - memory:",
+  "backends:\n  - noop:",
+  "backends: [memory:]",
+  "backends:\n  - memory:\n    name: a",
+  "backends:\n  - url: memory:",
+  "backends: [redis://${HOST}]",
+  "backends: [{ url: redis://a, password: a,b }]",
+  "label: #1",
+])("advises quotes for %j", (yaml) => {
+  expect(messageOf(() => read({ yaml }))).toContain("quotes");
+});
+
+test.for([
+  ["backends:\n\t- redis://a", "not tabs"],
+  ["backends:\n  - url: redis://a\n  \tname: a", "not tabs"],
+  ["backends: [\n\tredis://a\n]", "not tabs"],
+  ["backends:\n  - url: redis://a\n    memory: 5", 'unknown key "memory"'],
+  ["retry:\n  count: 1\n delay: 1s", "as far as the other lines"],
+  ["ttl:5s\nwait: 5s", "a colon and a space"],
+  ["backends:\n  - redis:", 'unknown key "redis"'],
+  ["prefix:\n# a comment", "remove it from the file"],
+] as const)("advises no quotes for %j", ([yaml, cause]) => {
+  const message = messageOf(() => read({ yaml }));
+  expect(message).toContain(cause);
+  expect(message).not.toContain("quote");
+});
+
+test.for(["ttl: 5s\n  wait: 5s", "label: a: b"])("names both causes of the error in %j", (yaml) => {
+  expect(messageOf(() => read({ yaml }))).toMatch(/indentation.*quotes/);
 });
