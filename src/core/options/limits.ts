@@ -32,7 +32,5 @@ export const LIMITS = {
   maxKeys: MAX_KEYS as number,
   // A waiter asks every backend for every permit.
   maxPermits: 100,
-  // A real file has a few kilobytes, and the parser takes a few hundred bytes of memory for each byte.
-  maxConfigBytes: 131_072,
   maxLimit: 1_000_000,
 } as const;
