@@ -34,10 +34,11 @@ const ROUTES: Readonly<Record<string, (connection: mysql.Connection) => MysqlQue
     query: (sql) => connection.query(sql).then(onlyRows),
   }),
 };
-const ALL_ROUTES: typeof ROUTES = {
-  ...ROUTES,
-  "an ORM that prepares": (connection) => ({ query: (sql) => connection.execute(sql).then(onlyRows) }),
-};
+const preparing = (connection: mysql.Connection): MysqlQueryable => ({
+  query: (sql) => connection.execute(sql).then(onlyRows),
+});
+
+const LATE = { code: "NO_TRANSACTION", message: expect.stringContaining("the first statement") as string };
 
 await describeWithServers(
   [{ nightly: "mariadb" }, "mariadb-11.8", "mysql-8.4", "mysql-9"],
@@ -88,7 +89,7 @@ await describeWithServers(
       rows: async (sql, connection) => (await (connection ?? pool).query(sql))[0] as { token: string }[],
       keyIs: (key) => `k = x'${Buffer.from(key).toString("hex")}'`,
       isRetryable: (error) => RETRYABLE.has(Reflect.get(Object(error), "code")),
-      waiting: () => waiting(1),
+      waiting,
       oldSnapshot(level, firstStatement) {
         // Only this server has innodb_snapshot_isolation on by default. The others lock the newest version of
         // a row.
@@ -166,43 +167,80 @@ await describeWithServers(
       await expect(mysqlGuard(app).createTable()).rejects.toMatchObject(NEEDS_TABLE);
     });
 
-    describe.for(Object.entries(ALL_ROUTES))("through %s", ([route, wrap]) => {
-      const table = "test.quorum_lock_marks";
-      const commits: Readonly<Record<string, (key: string) => Promise<unknown>>> = {
-        "a new holder's transaction": (key) => inTransaction({ key, token: 2 }),
-        "a holder's second transaction": (key) => inTransaction({ key, token: 1 }),
-        "a holder's second query": (key) => mysqlGuard(pool, { table }).query({ key, token: 1 }, "DO 1"),
-        "a guard that writes no revision": (key) =>
-          pool.query(`UPDATE ${table} SET token = 2 WHERE k = ?`, [key]),
-        "the first transaction on another of the keys": (key) => inTransaction({ key: `${key} 2`, token: 1 }),
-      };
+    // Only MariaDB can prepare a SAVEPOINT.
+    const routes = isMariadb(name) ? { ...ROUTES, "an ORM that prepares": preparing } : ROUTES;
 
-      test.for(Object.entries(commits))(
-        "a snapshot that has missed %s is refused",
-        async ([what, commit]) => {
-          const [key, connection] = [`${route} ${what}`, await connect()];
-          const check = () =>
-            checkInMysql(wrap(connection), {
-              tokens: new Map([key, `${key} 2`].map((each) => [each, 3])),
-            });
-          await inTransaction({ key, token: 1 });
+    describe.for(Object.entries(routes))("through %s", ([route, wrap]) => {
+      test.for(LEVELS)("a late check is refused under %s, and the retry passes", async (level) => {
+        const [lease, connection] = [{ key: `${route} late ${level}`, token: 1 }, await connect()];
+        const check = () => checkInMysql(wrap(connection), lease);
+        const send = (...statements: string[]) => Promise.all(statements.map((sql) => connection.query(sql)));
+        const begin = (start = "START TRANSACTION") =>
+          send(`SET TRANSACTION ISOLATION LEVEL ${level}`, start);
+        const earlierWork: Readonly<Record<string, () => Promise<unknown>>> = {
+          "a read": () => send("SELECT COUNT(*) FROM data"),
+          "a locking read": () => send("SELECT n FROM data WHERE id = 66 FOR UPDATE"),
+          "a write": () => send("INSERT INTO data VALUES (66, 0, 0)"),
+          "a write of no rows": () => send("UPDATE data SET n = 0 WHERE id = -1"),
+          "a read outside a nested transaction": () => send("SELECT COUNT(*) FROM data", "SAVEPOINT nested"),
+          "another check": check,
+        };
 
-          await connection.query("START TRANSACTION");
-          await connection.query("SELECT COUNT(*) FROM data");
-          await commit(key);
-          await expect(check()).rejects.toMatchObject({ code: "ROLLED_BACK" });
-          await connection.query("ROLLBACK");
+        // One connection runs them all, as in a pool, so its counts have a history.
+        for (const [what, work] of Object.entries(earlierWork)) {
+          await begin();
+          await work();
+          await expect(check(), what).rejects.toMatchObject(LATE);
+          await send("ROLLBACK");
 
-          // An earlier read is harmless if only other keys have changed since, and so is a second check.
-          await connection.query("START TRANSACTION");
-          await connection.query("SELECT COUNT(*) FROM data");
-          await inTransaction({ key: "unrelated", token: 1 });
-          await check().then(check);
-          await connection.query("COMMIT");
-          expect(await markOf(key)).toBe(3);
-        },
-      );
+          await begin();
+          await check();
+          await send("COMMIT");
+        }
+        await begin("START TRANSACTION WITH CONSISTENT SNAPSHOT");
+        await expect(check()).rejects.toMatchObject(LATE);
+      });
+
+      test("a check passes after statements that use no table", async () => {
+        const connection = await begun();
+        for (const sql of ["SET @user = 7", "SELECT 1", "SAVEPOINT mine"]) await connection.query(sql);
+        await checkInMysql(wrap(connection), { key: `${route} no table`, token: 1 });
+      });
     });
+
+    test("a late check undoes neither the caller's write nor its savepoint", async () => {
+      const connection = await begun();
+      await connection.query("INSERT INTO data VALUES (66, 0, 0)");
+      await connection.query("SAVEPOINT mine");
+      await expect(checkInMysql(connection, { key: "undoes", token: 1 })).rejects.toMatchObject(LATE);
+      await connection.query("RELEASE SAVEPOINT mine");
+      expect((await connection.query("SELECT id FROM data WHERE id = 66"))[0]).toEqual([{ id: 66 }]);
+    });
+
+    test.runIf(!isMariadb(name))("an ORM that prepares is told to use the text protocol", async () => {
+      await expect(
+        checkInMysql(preparing(await begun()), { key: "prepares", token: 1 }),
+      ).rejects.toMatchObject({
+        code: "NO_TRANSACTION",
+        message: expect.stringContaining("useTextProtocol: true"),
+      });
+    });
+
+    test.for(isMariadb(name) ? ["MyISAM", "Aria"] : ["MyISAM"])(
+      "a table of marks in %s is refused, until the error's statement has converted it",
+      async (engine) => {
+        const [table, lease] = [`test.marks_in_${engine.toLowerCase()}`, { key: "k", token: 1 }];
+        await pool.query(mysqlMarksSchema({ table }).replace("InnoDB", engine));
+        const connection = await begun();
+        const error = await settled(checkInMysql(connection, lease, { table }));
+        expect(error).toMatchObject({ code: "INVALID_OPTION", message: expect.stringContaining(engine) });
+
+        await connection.query("ROLLBACK");
+        await connection.query(/ALTER .*/.exec(String(error))?.[0] ?? "");
+        await connection.query("START TRANSACTION");
+        await checkInMysql(connection, lease, { table });
+      },
+    );
 
     async function begun(): Promise<mysql.Connection> {
       const connection = await connect();
@@ -210,7 +248,7 @@ await describeWithServers(
       return connection;
     }
 
-    describe.for(Object.entries(ALL_ROUTES))("as the first statement, through %s", ([route, wrap]) => {
+    describe.for(Object.entries(routes))("as the first statement, through %s", ([route, wrap]) => {
       test.for(["a new key", "a known key", "a key that it has to wait for"])(
         "the check of %s leaves its mark locked, and no snapshot",
         async (what) => {
@@ -224,7 +262,7 @@ await describeWithServers(
           if (what !== "a new key") await inTransaction(lease);
           if (hasToWait) await checkInMysql(rival, lease);
           const check = checkInMysql(wrap(connection), { ...lease, token: 2 });
-          if (hasToWait) await waiting(1).then(() => rival.query("COMMIT"));
+          if (hasToWait) await waiting(connection).then(() => rival.query("COMMIT"));
           await check;
 
           await pool.query("UPDATE data SET n = 1 WHERE id = 88");
@@ -251,9 +289,9 @@ await describeWithServers(
         }
       });
 
-      test("a write during the check is kept, or else the check fails", async () => {
-        const outcomes = new Set<unknown>();
-        for (const position of [0, 1, 2, 3, 4, 5]) {
+      test.for([0, 1, 2, 3, 4, 5])(
+        "a write before statement %i of the check fails the check",
+        async (position) => {
           const connection = await begun();
           let sent = 0;
           const shared = {
@@ -262,32 +300,35 @@ await describeWithServers(
               return wrap(connection).query(sql);
             },
           };
-          const error = await settled(checkInMysql(shared, { key: `${route} shared`, token: 1 }));
-          const [rows] = await connection.query("SELECT id FROM data WHERE id = 99");
-          if (error === undefined) expect(rows).toEqual([{ id: 99 }]);
-          outcomes.add(Reflect.get(Object(error), "code"));
+          await expect(checkInMysql(shared, { key: `${route} shared`, token: 1 })).rejects.toMatchObject({
+            code: "NO_TRANSACTION",
+          });
           await connection.query("ROLLBACK");
-        }
-        expect([...outcomes]).toEqual([undefined, "NO_TRANSACTION"]);
-      });
+        },
+      );
     });
 
-    test("an old snapshot doesn't pass through a wrapper that turns errors into empty results", async () => {
-      const [lease, connection] = [{ key: "swallowed", token: 1 }, await connect()];
-      await inTransaction(lease);
-      await connection.query("START TRANSACTION WITH CONSISTENT SNAPSHOT");
-      await inTransaction(lease);
+    test("a late check doesn't pass through a wrapper that turns errors into empty results", async () => {
+      const [lease, connection, rival] = [{ key: "swallowed", token: 1 }, await begun(), await begun()];
+      await checkInMysql(rival, lease);
+      await connection.query("SET SESSION innodb_lock_wait_timeout = 0");
+      await connection.query("SELECT COUNT(*) FROM data");
+      // The statement that times out is rolled back, which the server counts too.
       const wrapper = { query: (sql: string) => connection.query(sql).catch(() => []) };
       await expect(checkInMysql(wrapper, lease)).rejects.toThrow("doesn't confirm");
     });
 
-    test("an old snapshot is reported as a rejection, but not as a lost lock", async () => {
-      const [{ locker, rejections }, connection] = [watchedLocker(), await connect()];
-      await connection.query("START TRANSACTION WITH CONSISTENT SNAPSHOT");
-      await inTransaction({ key: "reported", token: 1 });
-      const error = await settled(checkInMysql(connection, await locker.acquire("reported")));
-      expect([isLockLost(error), rejections]).toMatchObject([false, [{ code: "ROLLED_BACK" }]]);
-    });
+    test.runIf(isMariadb(name))(
+      "a snapshot that MariaDB refuses is reported as a rejection, but not as a lost lock",
+      async () => {
+        const [{ locker, rejections }, connection] = [watchedLocker(), await connect()];
+        await connection.query("SET SESSION innodb_snapshot_isolation = ON");
+        await connection.query("START TRANSACTION WITH CONSISTENT SNAPSHOT");
+        await inTransaction({ key: "reported", token: 1 });
+        const error = await settled(checkInMysql(connection, await locker.acquire("reported")));
+        expect([isLockLost(error), rejections]).toMatchObject([false, [{ code: "ROLLED_BACK" }]]);
+      },
+    );
 
     test("a key's rows keep their stored format", async () => {
       await pool.query(mysqlMarksSchema({ table: "format" }));
@@ -331,22 +372,18 @@ await describeWithServers(
       expect(await markOf("outside")).toBe(undefined);
     });
 
-    test.for(["query", "execute"] as const)(
-      "refuses outside of a transaction if an ORM hides the server's status, and uses %s",
-      async (method) => {
-        const connection = await connect();
-        const orm = {
-          query: (sql: string) =>
-            (method === "query" ? connection.query(sql) : connection.execute(sql)).then(onlyRows),
-        };
-        await expect(checkInMysql(orm, { key: method, token: 1 })).rejects.toThrow(NoTransactionError);
+    test.for(Object.entries(routes))("refuses outside of a transaction through %s", async ([key, wrap]) => {
+      const connection = await connect();
+      await expect(checkInMysql(wrap(connection), { key, token: 1 })).rejects.toThrow(
+        "outside a transaction",
+      );
+      expect(await markOf(key)).toBe(undefined);
 
-        await connection.query("START TRANSACTION");
-        await checkInMysql(orm, { key: method, token: 2 });
-        await connection.query("COMMIT");
-        expect(await markOf(method)).toBe(2);
-      },
-    );
+      await connection.query("START TRANSACTION");
+      await checkInMysql(wrap(connection), { key, token: 2 });
+      await connection.query("COMMIT");
+      expect(await markOf(key)).toBe(2);
+    });
 
     test("doesn't take a lost connection for an open transaction", async () => {
       const connection = await connect();
@@ -446,27 +483,33 @@ await describeWithServers(
       expect(await guarded()).toMatchObject({ code: "GUARD_BLOCKED" });
 
       await newer.query("SET SESSION innodb_lock_wait_timeout = 50");
+      await newer.query("ROLLBACK");
+      await newer.query("START TRANSACTION");
       const retry = checkInMysql(newer, { key: "locked", token: 2 }, { waitMs: 50_000 });
-      await waiting(1);
+      await waiting(newer);
       const [waits] = await pool.query(/SELECT .*/.exec(String(error))?.[0] ?? "");
       expect(waits).toMatchObject([{ blocking_pid: suspended.threadId }]);
       await suspended.query("ROLLBACK");
       await retry;
     });
 
-    /** The server updates this table only after 100 ms without a query. */
-    async function waiting(count: number): Promise<void> {
+    /**
+     * The server updates this table only after 100 ms without a query, so it may still show the previous
+     * test's wait.
+     */
+    async function waiting({ threadId }: mysql.Connection): Promise<void> {
       await expect
         .poll(
           async () => {
             const [rows] = await pool.query(
-              "SELECT COUNT(*) AS n FROM information_schema.innodb_trx WHERE trx_state = 'LOCK WAIT'",
+              "SELECT COUNT(*) AS n FROM information_schema.innodb_trx WHERE trx_state = 'LOCK WAIT' AND trx_mysql_thread_id = ?",
+              [threadId],
             );
             return (rows as { n: number }[])[0]?.n;
           },
           { timeout: 5000, interval: 150 },
         )
-        .toBe(count);
+        .toBe(1);
     }
   },
 );

@@ -398,8 +398,8 @@ export function testSqlGuard<Client extends Connection>(db: SqlGuard<Client>) {
     const outcome = db.guard(client, leaseOn("c", "b", "a"));
     await db.waiting(client);
 
-    // This would deadlock if the client had started with "c".
-    await db.guard(rival, leaseOn("c"));
+    // This would have to wait if the client had started with "c".
+    await inTransaction(leaseOn("c"));
     await rival.query("COMMIT");
     await outcome;
     await inTransaction(leaseOn("d", "e"), rival);

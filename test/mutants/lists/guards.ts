@@ -224,27 +224,43 @@ export const GUARD_BUGS: readonly Bug[] = [
         "`ROLLBACK TO ${SAVEPOINT}`)) return;",
       ),
     ],
-    caughtBy: byTest(MYSQL_TEST, "refuses outside of a transaction if an ORM hides the server's status"),
+    caughtBy: byTest(MYSQL_TEST, "refuses outside of a transaction through"),
   },
   {
-    name: "the steps of checkMysqlToken: its read fixes the snapshot",
-    edits: [edit(MYSQL_CHECK, "`ROLLBACK TO ${SAVEPOINT}`", '"DO 0"')],
+    name: "the steps of checkMysqlToken: a read fixes the snapshot",
+    edits: [
+      edit(
+        MYSQL_CHECK,
+        "const status =",
+        'await tx.query("SELECT k FROM quorum_lock_marks"); const status =',
+      ),
+    ],
     caughtBy: byTest(MYSQL_TEST, "leaves its mark locked, and no snapshot"),
+  },
+  {
+    name: "the steps of checkMysqlToken: a late check passes",
+    edits: [edit(MYSQL_CHECK, "after.rollbacks <= before.rollbacks", "false")],
+    caughtBy: byTest(MYSQL_TEST, "a late check is refused"),
+  },
+  {
+    name: "the steps of checkMysqlToken: an earlier transaction's rollback counts",
+    edits: [edit(MYSQL_CHECK, "after.rollbacks <= before.rollbacks", "after.rollbacks === 0")],
+    caughtBy: byTest(MYSQL_TEST, "a late check is refused"),
   },
   {
     name: "the steps of checkMysqlToken: it silently undoes another statement",
     edits: [edit(MYSQL_CHECK, "after.statements - before.statements > ownStatements", "false")],
-    caughtBy: byTest(MYSQL_TEST, "a write during the check is kept"),
+    caughtBy: byTest(MYSQL_TEST, "of the check fails the check"),
   },
   {
     name: "the steps of checkMysqlToken: a swallowed error counts as success",
     edits: [edit(MYSQL_CHECK, "after.changedRows <= 0", "false")],
-    caughtBy: byTest(MYSQL_TEST, "an old snapshot doesn't pass through a wrapper"),
+    caughtBy: byTest(MYSQL_TEST, "a late check doesn't pass through a wrapper"),
   },
   {
-    name: "MySQL's marks: an old snapshot passes",
-    edits: [edit(MYSQL_MARKS, "seenAgain.get(id) !== seen.get(id)", "true")],
-    caughtBy: byTest(MYSQL_TEST, "a snapshot that has missed"),
+    name: "MySQL's marks: a table of another engine passes",
+    edits: [edit(MYSQL_MARKS, 'engine === "InnoDB"', "true")],
+    caughtBy: byTest(MYSQL_TEST, "a table of marks in"),
   },
   {
     name: "MySQL's marks: a stale token passes",
@@ -264,7 +280,7 @@ export const GUARD_BUGS: readonly Bug[] = [
   {
     name: "MySQL's marks: a holder's second transaction leaves no trace",
     edits: [edit(MYSQL_MARKS, "GREATEST(token + 1,", "GREATEST(token,")],
-    caughtBy: byTest(MYSQL_TEST, "has missed a holder's second"),
+    caughtBy: byTest(MYSQL_TEST, "a key's rows keep their stored format"),
   },
   {
     name: "MySQL's marks: keys are compared by a collation",
