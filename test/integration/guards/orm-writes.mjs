@@ -4,7 +4,8 @@
  * `node orm-writes.mjs knex postgres://…`.
  *
  * A third argument is a statement that sets an idle timeout of one second. One transaction then pauses for
- * longer than that. On MySQL and MariaDB, the last result tells whether the check leaves a snapshot behind.
+ * longer than that. On MySQL and MariaDB, the last results tell whether the check leaves a snapshot behind,
+ * and how late and parallel checks end on connections that the pool reuses.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 
@@ -65,10 +66,7 @@ const OPENED = {
     return [db, queryOn(db), (work) => db.transaction().execute((trx) => work(queryOn(trx)))];
   },
   async prisma() {
-    const { PrismaClient } = await import(`./generated/${isPostgres ? "prisma" : "prisma-mysql"}/client.js`);
-    const { PrismaPg, PrismaMariaDb } = await import(`@prisma/adapter-${isPostgres ? "pg" : "mariadb"}`);
-    const adapter = isPostgres ? new PrismaPg({ connectionString: url }) : new PrismaMariaDb(url);
-    const db = new PrismaClient({ adapter });
+    const db = isPostgres ? await prismaOnPostgres() : (await import("./prisma-mysql.js")).connect(url);
     return [
       db,
       (text) => db.$queryRawUnsafe(text),
@@ -76,6 +74,12 @@ const OPENED = {
     ];
   },
 };
+
+async function prismaOnPostgres() {
+  const { PrismaClient } = await import("./generated/prisma/client.js");
+  const { PrismaPg } = await import("@prisma/adapter-pg");
+  return new PrismaClient({ adapter: new PrismaPg({ connectionString: url }) });
+}
 
 function addListeners(pool) {
   pool.on("error", console.error);
@@ -87,6 +91,10 @@ async function byHand(client, work) {
     await client.query("BEGIN");
     await work((text) => client.query(text));
     await client.query("COMMIT");
+  } catch (error) {
+    // The idle timeout may have closed the connection.
+    await client.query("ROLLBACK").catch(() => undefined);
+    throw error;
   } finally {
     client.release();
   }
@@ -153,15 +161,35 @@ if (setIdleTimeout !== undefined) {
     ),
   );
 }
-const balance = JSON.stringify(await query("SELECT CONCAT('is ', balance) AS b FROM accounts"));
-ends.push(/is \d+/.exec(balance)?.[0]);
+ends.push(`is ${await balanceOn(query)}`);
 if (!isPostgres) {
   await transaction(async (run) => {
     await guard({ query: run }, lease(30));
     await query("UPDATE accounts SET balance = 777");
-    const seen = JSON.stringify(await run("SELECT CONCAT('is ', balance) AS b FROM accounts"));
-    ends.push(seen.includes("is 777") ? "no snapshot" : "has a snapshot");
+    ends.push((await balanceOn(run)) === 777 ? "no snapshot" : "has a snapshot");
   });
+
+  const lateEnds = new Set();
+  // Late checks get a key each, because first uses of one key can deadlock when one of them rolls back.
+  const depositTenTimes = async (ownKey) => {
+    for (let i = 0; i < 10; i++) {
+      lateEnds.add(await outcome(transaction((run) => balanceOn(run).then(() => deposit(run, ownKey)))));
+      await transaction((run) => deposit(run, "account:7"));
+    }
+  };
+  await Promise.all(["a", "b", "c"].map(depositTenTimes));
+  ends.push(`late: ${[...lateEnds].join()}`, `is ${await balanceOn(query)}`);
 }
+
+async function balanceOn(run) {
+  const rows = JSON.stringify(await run("SELECT CONCAT('is ', balance) AS b FROM accounts"));
+  return Number(/is (\d+)/.exec(rows)?.[1]);
+}
+
+async function deposit(run, key) {
+  await guard({ query: run }, { key, token: 30 });
+  await run(`UPDATE accounts SET balance = ${(await balanceOn(run)) + 1}`);
+}
+
 // An open pool would keep the process alive.
 process.stdout.write(`${JSON.stringify(ends)}\n`, () => process.exit());

@@ -107,12 +107,14 @@ await describeWithServers(MYSQL_SERVERS, "the guard in MySQL and MariaDB", (name
   });
   afterAll(() => server?.stop());
 
-  test.each(ON_MYSQL)("%s: a valid write passes, and a stale or idle one fails", async (orm) => {
+  test.each(ON_MYSQL)("%s: a valid write passes, and a stale, idle or late one fails", async (orm) => {
     // MySQL has no such timeout.
     const setIdleTimeout = isMariadb(name) ? ["SET idle_write_transaction_timeout = 1"] : [];
     expect(await writes(orm, server.url, ...setIdleTimeout)).toEqual([
       ...(isMariadb(name) ? WITH_PAUSE : EXPECTED),
       "no snapshot",
+      "late: NO_TRANSACTION",
+      "is 807",
     ]);
   });
 });
