@@ -1,5 +1,5 @@
 /** One bug for each condition in a guard. */
-import { byProperty, bySimulation, byTest, edit, type Bug } from "../bug.js";
+import { byProperty, bySimulation, byTest, edit, editString, type Bug } from "../bug.js";
 
 const MEMORY = "src/guard/memory";
 const HTTP = "src/guard/http";
@@ -14,6 +14,8 @@ const MYSQL_SQL = "src/guard/mysql-sql";
 const MONGODB = "src/guard/mongodb";
 
 const MEMORY_UNIT_TEST = "test/unit/guard/memory.test.ts";
+const HTTP_UNIT_TEST = "test/unit/guard/http.test.ts";
+const STATEMENT_LIST_TEST = "test/unit/guard/statement-list.test.ts";
 const MEMORY_TEST = "test/integration/guards/memory.slow.test.ts";
 const HTTP_TEST = "test/integration/guards/http.slow.test.ts";
 const REDIS_TEST = "test/integration/guards/redis.slow.test.ts";
@@ -65,6 +67,11 @@ export const GUARD_BUGS: readonly Bug[] = [
     name: "leaseFromHeaders: a malformed token passes",
     edits: [edit(HTTP, "if (token === undefined) {", "if (false) {")],
     caughtBy: byTest(HTTP_TEST, "get 400"),
+  },
+  {
+    name: "leaseFromHeaders: the first of two headers counts",
+    edits: [edit(HTTP, 'given.join(", ")', "String(given[0])")],
+    caughtBy: byTest(HTTP_UNIT_TEST, "a repeated"),
   },
   {
     name: "redisGuard: a lease that ends after its nonce writes",
@@ -424,6 +431,16 @@ export const GUARD_BUGS: readonly Bug[] = [
     name: "PostgreSQL's SQL: a backslash never escapes",
     edits: [edit(POSTGRES_SQL, 'statementsIn(text, "with escapes")', "[]")],
     caughtBy: byTest(HIDDEN_COMMITS_TEST, "PostgreSQL"),
+  },
+  {
+    name: "PostgreSQL's SQL: a comment doesn't end at a carriage return",
+    edits: [editString(POSTGRES_SQL, String.raw`|--[^\n\r]*|`, String.raw`|--[^\n]*|`)],
+    caughtBy: byTest(STATEMENT_LIST_TEST, "ends where the server ends it"),
+  },
+  {
+    name: "MySQL's SQL: a comment ends at a carriage return",
+    edits: [edit(MYSQL_SQL, String.raw`[^\n]*`, String.raw`[^\n\r]*`)],
+    caughtBy: byTest(STATEMENT_LIST_TEST, "ends where the server ends it"),
   },
   {
     name: "MySQL's SQL: every server runs the same comments",

@@ -1,5 +1,11 @@
 import { describe, expect, test } from "vitest";
-import { fencingHeaders, fromProblem, leaseFromHeaders, toProblem } from "../../../src/guard/http.js";
+import {
+  fencingHeaders,
+  fromProblem,
+  leaseFromHeaders,
+  toProblem,
+  type RequestHeaders,
+} from "../../../src/guard/http.js";
 import { isLockLost, StaleTokenError } from "../../../src/index.js";
 import { loseLease } from "../../../src/testing/index.js";
 import { watchedLocker } from "../../integration/guards/ended-lease.js";
@@ -53,6 +59,24 @@ test("the names of the headers may have any case, and their values may be arrays
   const lease = { key: "a b", token: 7 };
   expect(leaseFromHeaders(fencingHeaders(lease))).toEqual(lease);
   expect(leaseFromHeaders({ "fencing-key": ["a%20b"], "fencing-token": ["7"] })).toEqual(lease);
+});
+
+describe.for(["Fencing-Key", "Fencing-Token"])("a repeated %s is refused", (header) => {
+  const others = { "Fencing-Key": "7", "Fencing-Token": "7" };
+
+  test.for<[string, RequestHeaders]>([
+    ["in an array", { ...others, [header]: ["7", "8"] }],
+    ["with equal values", { ...others, [header]: ["7", "7"] }],
+    ["with an empty value", { ...others, [header]: ["7", ""] }],
+    ["under two spellings", { ...others, [header.toLowerCase()]: "8" }],
+    ["as node:http joins it", { ...others, [header]: "7, 8" }],
+    ["as a proxy joins it", { ...others, [header]: "7,8" }],
+    ["as the Fetch API joins it", new Headers([...Object.entries(others), [header, "8"]])],
+  ])("%s", ([, headers]) => {
+    expect(() => leaseFromHeaders(headers)).toThrow(
+      expect.objectContaining({ code: "INVALID_HEADERS", header, isMissing: false }),
+    );
+  });
 });
 
 test("a mistake in the handler isn't blamed on the client", () => {

@@ -34,6 +34,28 @@ test.each([
   expect(keywords(readMysqlSql(sql))).toBe(expected);
 });
 
+const LINE_ENDS = ["\n", "\r", "\r\n", "\f", "\v", "\u0085", "\u2028", "\u2029"];
+
+describe.each([
+  { name: "PostgreSQL", read: readPostgresSql, opener: "--", ends: ["\n", "\r", "\r\n"] },
+  { name: "MySQL", read: readMysqlSql, opener: "-- ", ends: ["\n", "\r\n"] },
+  { name: "MySQL", read: readMysqlSql, opener: "#", ends: ["\n", "\r\n"] },
+])("in $name, a comment after $opener", ({ read, opener, ends }) => {
+  test.each(["", "SELECT 1; ", "SELECT 1 ", "SHOW a "])("ends where the server ends it, after %j", (code) => {
+    const showsCommit = (end: string): boolean =>
+      read(`${code}${opener}a${end}; COMMIT`).refusal !== undefined;
+    expect(LINE_ENDS.filter(showsCommit)).toEqual(ends);
+  });
+});
+
+test.each([" ", "\t", "\r", "\f", "\x7f"])("in MySQL, two dashes begin a comment before %j", (next) => {
+  expect(keywords(readMysqlSql(`SELECT 1 --${next}it's\n; COMMIT`))).toBe("SELECT COMMIT");
+});
+
+test.each(["\n", "\r", " -- b\n", " -- b\r"])("in PostgreSQL, an E'' string continues after %j", (gap) => {
+  expect(keywords(readPostgresSql(`SELECT E'a'${gap}'\\''; COMMIT; -- '`))).toBe("SELECT COMMIT");
+});
+
 test("a file of many megabytes is split", () => {
   const text = "a;".repeat(5_000_000);
   expect(keywords(readPostgresSql(`SELECT '${text}', E'${text}', $$${text}$$; END`))).toBe("SELECT END");
