@@ -1,4 +1,5 @@
 import { sql as drizzleSql } from "drizzle-orm";
+import { int, mysqlTable } from "drizzle-orm/mysql-core";
 import { drizzle } from "drizzle-orm/mysql2";
 import { Kysely, MysqlDialect, sql as kyselySql } from "kysely";
 import mysql from "mysql2/promise";
@@ -357,6 +358,35 @@ await describeWithServers(
       });
       await expect(lost).rejects.toMatchObject({ code: "ROLLED_BACK" });
       expect((await pool.query("SELECT n FROM data WHERE id = 77"))[0]).toEqual([{ n: 1 }]);
+    });
+
+    test.for<[string, (tx: mysql.Pool) => AsyncIterator<unknown>]>([
+      [
+        "Drizzle",
+        (tx) =>
+          drizzle({ client: tx })
+            .select()
+            .from(mysqlTable("data", { id: int() }))
+            .iterator(),
+      ],
+      [
+        "Kysely",
+        (tx) =>
+          new Kysely<{ data: object }>({ dialect: new MysqlDialect({ pool: tx.pool }) })
+            .selectFrom("data")
+            .selectAll()
+            .stream(),
+      ],
+    ])("%s's stream on a guard's tx is refused, and nothing commits", async ([orm, streamOn]) => {
+      const db = mysqlGuard(pool, { table: "test.quorum_lock_marks" });
+      const lease = { key: `${orm} stream`, token: 1 };
+      const refused = { code: "INVALID_OPTION", message: expect.stringContaining("a stream") as string };
+      let caught: unknown;
+      const outcome = db.transaction(lease, async (tx) => {
+        caught = await settled(streamOn(tx).next());
+      });
+      await expect(outcome).rejects.toMatchObject(refused);
+      expect([caught, await markOf(lease.key)]).toMatchObject([refused, undefined]);
     });
 
     test("refuses outside of a transaction", async () => {
