@@ -1,5 +1,5 @@
 /** One bug for each condition in a guard. */
-import { byProperty, bySimulation, byTest, edit, type Bug } from "../bug.js";
+import { byProperty, bySimulation, byTest, edit, editString, type Bug } from "../bug.js";
 
 const MEMORY = "src/guard/memory";
 const HTTP = "src/guard/http";
@@ -14,6 +14,8 @@ const MYSQL_SQL = "src/guard/mysql-sql";
 const MONGODB = "src/guard/mongodb";
 
 const MEMORY_UNIT_TEST = "test/unit/guard/memory.test.ts";
+const HTTP_UNIT_TEST = "test/unit/guard/http.test.ts";
+const STATEMENT_LIST_TEST = "test/unit/guard/statement-list.test.ts";
 const MEMORY_TEST = "test/integration/guards/memory.slow.test.ts";
 const HTTP_TEST = "test/integration/guards/http.slow.test.ts";
 const REDIS_TEST = "test/integration/guards/redis.slow.test.ts";
@@ -65,6 +67,11 @@ export const GUARD_BUGS: readonly Bug[] = [
     name: "leaseFromHeaders: a malformed token passes",
     edits: [edit(HTTP, "if (token === undefined) {", "if (false) {")],
     caughtBy: byTest(HTTP_TEST, "get 400"),
+  },
+  {
+    name: "leaseFromHeaders: the first of two headers counts",
+    edits: [edit(HTTP, 'given.join(", ")', "String(given[0])")],
+    caughtBy: byTest(HTTP_UNIT_TEST, "a repeated"),
   },
   {
     name: "redisGuard: a lease that ends after its nonce writes",
@@ -224,27 +231,43 @@ export const GUARD_BUGS: readonly Bug[] = [
         "`ROLLBACK TO ${SAVEPOINT}`)) return;",
       ),
     ],
-    caughtBy: byTest(MYSQL_TEST, "refuses outside of a transaction if an ORM hides the server's status"),
+    caughtBy: byTest(MYSQL_TEST, "refuses outside of a transaction through"),
   },
   {
-    name: "the steps of checkMysqlToken: its read fixes the snapshot",
-    edits: [edit(MYSQL_CHECK, "`ROLLBACK TO ${SAVEPOINT}`", '"DO 0"')],
+    name: "the steps of checkMysqlToken: a read fixes the snapshot",
+    edits: [
+      edit(
+        MYSQL_CHECK,
+        "const status =",
+        'await tx.query("SELECT k FROM quorum_lock_marks"); const status =',
+      ),
+    ],
     caughtBy: byTest(MYSQL_TEST, "leaves its mark locked, and no snapshot"),
+  },
+  {
+    name: "the steps of checkMysqlToken: a late check passes",
+    edits: [edit(MYSQL_CHECK, "after.rollbacks <= before.rollbacks", "false")],
+    caughtBy: byTest(MYSQL_TEST, "a late check is refused"),
+  },
+  {
+    name: "the steps of checkMysqlToken: an earlier transaction's rollback counts",
+    edits: [edit(MYSQL_CHECK, "after.rollbacks <= before.rollbacks", "after.rollbacks === 0")],
+    caughtBy: byTest(MYSQL_TEST, "a late check is refused"),
   },
   {
     name: "the steps of checkMysqlToken: it silently undoes another statement",
     edits: [edit(MYSQL_CHECK, "after.statements - before.statements > ownStatements", "false")],
-    caughtBy: byTest(MYSQL_TEST, "a write during the check is kept"),
+    caughtBy: byTest(MYSQL_TEST, "of the check fails the check"),
   },
   {
     name: "the steps of checkMysqlToken: a swallowed error counts as success",
     edits: [edit(MYSQL_CHECK, "after.changedRows <= 0", "false")],
-    caughtBy: byTest(MYSQL_TEST, "an old snapshot doesn't pass through a wrapper"),
+    caughtBy: byTest(MYSQL_TEST, "a late check doesn't pass through a wrapper"),
   },
   {
-    name: "MySQL's marks: an old snapshot passes",
-    edits: [edit(MYSQL_MARKS, "seenAgain.get(id) !== seen.get(id)", "true")],
-    caughtBy: byTest(MYSQL_TEST, "a snapshot that has missed"),
+    name: "MySQL's marks: a table of another engine passes",
+    edits: [edit(MYSQL_MARKS, 'engine === "InnoDB"', "true")],
+    caughtBy: byTest(MYSQL_TEST, "a table of marks in"),
   },
   {
     name: "MySQL's marks: a stale token passes",
@@ -264,7 +287,7 @@ export const GUARD_BUGS: readonly Bug[] = [
   {
     name: "MySQL's marks: a holder's second transaction leaves no trace",
     edits: [edit(MYSQL_MARKS, "GREATEST(token + 1,", "GREATEST(token,")],
-    caughtBy: byTest(MYSQL_TEST, "has missed a holder's second"),
+    caughtBy: byTest(MYSQL_TEST, "a key's rows keep their stored format"),
   },
   {
     name: "MySQL's marks: keys are compared by a collation",
@@ -408,6 +431,16 @@ export const GUARD_BUGS: readonly Bug[] = [
     name: "PostgreSQL's SQL: a backslash never escapes",
     edits: [edit(POSTGRES_SQL, 'statementsIn(text, "with escapes")', "[]")],
     caughtBy: byTest(HIDDEN_COMMITS_TEST, "PostgreSQL"),
+  },
+  {
+    name: "PostgreSQL's SQL: a comment doesn't end at a carriage return",
+    edits: [editString(POSTGRES_SQL, String.raw`|--[^\n\r]*|`, String.raw`|--[^\n]*|`)],
+    caughtBy: byTest(STATEMENT_LIST_TEST, "ends where the server ends it"),
+  },
+  {
+    name: "MySQL's SQL: a comment ends at a carriage return",
+    edits: [edit(MYSQL_SQL, String.raw`[^\n]*`, String.raw`[^\n\r]*`)],
+    caughtBy: byTest(STATEMENT_LIST_TEST, "ends where the server ends it"),
   },
   {
     name: "MySQL's SQL: every server runs the same comments",
