@@ -4,6 +4,7 @@ import { once } from "node:events";
 import { closeSync, constants, existsSync, openSync, readFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
+import { setTimeout as delay } from "node:timers/promises";
 import { expect, onTestFinished } from "vitest";
 import { describeWithServer } from "../../support/servers/needs.js";
 import { waitUntil } from "../../support/servers/wait-until.js";
@@ -112,6 +113,29 @@ await describeWithServer("redis-7", "quorum-lock run", (server) => {
       expect([await run.ended, await leftMs(options.split(" ")[1] ?? "")]).toEqual([ending, -2]);
     },
   );
+
+  test("keeps a timeout for a slow reader, although its command has handled an earlier Ctrl-C", async ({
+    folder,
+  }) => {
+    const script = "trap : INT; touch started; while :; do sleep 0.1; done";
+    const run = runBesideFullPipe(folder, argvOf("--key handled --timeout 2s", script));
+    await until("the command", () => existsSync(join(folder, "started")));
+    process.kill(run.pid, "SIGINT");
+    await until("the release", async () => (await leftMs("handled")) === -2);
+    // After a signal, it would only wait for a second.
+    await Promise.race([run.ended, delay(1_500)]);
+    expect([await run.read(), await run.ended]).toEqual([expect.stringContaining("timed out"), 124]);
+  });
+
+  test("makes a pipe blocking again after Ctrl-C, if its command has changed that", async ({ folder }) => {
+    const command =
+      'process.stdout; process.once("SIGINT", () => process.kill(process.pid, "SIGINT")); fs.writeFileSync("started", ""); setInterval(() => {}, 1000)';
+    const run = runBesideFullPipe(folder, argvOf("--key mode", `exec ${process.execPath} -e '${command}'`));
+    await until("the command", () => existsSync(join(folder, "started")));
+    const wasBlocking = run.isBlocking();
+    process.kill(run.pid, "SIGINT");
+    expect([wasBlocking, await run.ended, run.isBlocking()]).toEqual([false, "SIGINT", true]);
+  });
 
   test("keeps its last error for a slow reader, until a signal comes, and leaves the pipe blocking", async ({
     folder,

@@ -17,6 +17,7 @@ import { formatKey, formatList, formatMs } from "../../../core/errors/format.js"
 import type { Locker } from "../../../core/api/locker.js";
 import type { JoinedLease } from "../../../core/locker/lease/several-keys.js";
 import { exitCodeOf, type Ending } from "../exit-codes.js";
+import { forgetStop } from "../exit.js";
 import { endingInstants, type EndingInstants, type EndingTimes } from "./kill-deadlines.js";
 import type { GatedCommand } from "./gate.js";
 import { groupOf, livingGroups, signalAll, signalGroup, terminateAll } from "./process-group.js";
@@ -306,6 +307,7 @@ export class Supervisor implements WatchdogEvents {
     if (askedBy === "us") terminateAll(this.#group);
     this.#updateWatchdog();
     this.#noteStop();
+    if (cause === "lock" || cause === "timeout") forgetStop();
     printError(this.#terminationText(cause));
   }
 

@@ -200,6 +200,15 @@ test.each<readonly [string, Partial<Scenario> & Oddities, exitCode: Ending | und
     /a rival holds/,
   ],
   [
+    "ends by SIGINT after Ctrl-C during the release",
+    {
+      command: stubborn(1_000),
+      faults: [{ ...at(900), kind: "hang", servers: "ABC", forMs: 1_000 }, ctrlC(1_500)],
+    },
+    "SIGINT",
+    /the command exits with 0\n.*gets SIGINT/,
+  ],
+  [
     "still reports a lost lock after Ctrl-C has cut the grace period short",
     { faults: [{ ...at(500), kind: "forced release", key: 0 }, ctrlC(2_700)] },
     EXIT.lost.code,
