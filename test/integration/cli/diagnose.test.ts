@@ -69,8 +69,8 @@ function bad(report: CheckReport): readonly string[] {
 
 test.each([
   { agesMs: [Infinity, Infinity, 0], back: undefined },
-  { agesMs: [86_400_000, 86_400_000, 0], back: undefined },
-  { agesMs: [Infinity, 7_200_000, 60_000], back: "2h" },
+  { agesMs: [3_600_000, 3_600_000, 0], back: undefined },
+  { agesMs: [Infinity, 3_540_000, 60_000], back: "59m" },
   { agesMs: [0, 60_000, 60_000], back: "1m" },
 ])("the records of a quorum go back $back, if the servers' go back $agesMs ms", ({ agesMs, back }) => {
   const report = diagnosed(...agesMs.map((intactMs, i) => seen(`s${i}`, { intactMs })));
@@ -86,6 +86,21 @@ test.each([
   const { remedy } = overall.find(({ topic }) => topic === "min-hold") ?? {};
   expect(remedy?.includes("--assume-new")).toBe(isAdvised);
 });
+
+test.each([
+  { founders: ["a", "b", "c"], isAdvised: false },
+  { founders: ["a", "b", "c", "unvouched"], isAdvised: true },
+])(
+  "--assume-new is advised for servers that were founded by $founders: $isAdvised",
+  ({ founders, isAdvised }) => {
+    const stamp = stampOf(listOf(DEPLOYMENT), founders);
+    const status = { ...IN_SERVICE, identity: { ...IN_SERVICE.identity, stamp } };
+    const restarted = ["b", "c"].map((name) => seen(name, { intactMs: 60_000 }));
+    const { overall } = diagnosed(seen("a", { status, intactMs: 60_000 }), ...restarted);
+    const { remedy } = overall.find(({ topic }) => topic === "min-hold") ?? {};
+    expect(remedy?.includes("init")).toBe(isAdvised);
+  },
+);
 
 test.each([
   [999, []],
