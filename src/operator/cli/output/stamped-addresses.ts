@@ -10,6 +10,7 @@ export function stampedAddressLines({ backends, deployment: { list } }: Resolved
   if (list.id !== defaultIdOf(backends)) return [`Clients must set listId to "${list.id}".`];
   return [
     `Clients must use the same addresses as this command. If they know the servers by ` +
-      `other names, as when you run this through forwarded ports, set the clients' listId to "${list.id}".`,
+      `other names, as when you run this through forwarded ports, set the clients' listId to "${list.id}". ` +
+      `Never use listId to swap a server, which can give a lock two holders.`,
   ];
 }
