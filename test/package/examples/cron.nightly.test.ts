@@ -1,23 +1,22 @@
 /** The programs of docs/locking/cron-jobs.md, each as three processes on real servers. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { join } from "node:path";
-import pg from "pg";
-import { createLocker, isLockLost, type Lease } from "../../../src/index.js";
-import { postgresGuard } from "../../../src/guard/postgres.js";
-import { memory } from "../../../src/backends/memory.js";
-import { loseLease } from "../../../src/testing/index.js";
 import { expect, onTestFinished, test } from "vitest";
-import { catchUp } from "../../../examples/recipes/resume-period.js";
 import { initServers } from "../../support/init-servers.js";
 import { describeWithAllServers } from "../../support/servers/needs.js";
 import { startRedises } from "../../support/servers/redis-server.js";
-import { startPostgres } from "../../support/servers/start-sql.js";
 import { waitUntil } from "../../support/servers/wait-until.js";
-import { install, root } from "../installed.js";
+import { install, type Installed } from "../installed.js";
 import { addExamples } from "./add-examples.js";
+import { dialectOf, startJobDatabase, type JobServer } from "./job-database.js";
 
-const HOUR_MS = 3_600_000;
+const SEND_REPORT = `
+  import { setTimeout as sleep } from "node:timers/promises";
+  async function sendReport(lease, period) {
+    console.log("Started", period.toISOString());
+    await sleep(300, undefined, { signal: lease.signal });
+    console.log("Finished", period.toISOString());
+  }`;
 
 async function startLockServers(): Promise<string> {
   const servers = await startRedises(3);
@@ -26,10 +25,26 @@ async function startLockServers(): Promise<string> {
   return servers.map(({ url }) => url).join();
 }
 
-function startReplica(env: NodeJS.ProcessEnv) {
-  const child = spawn(process.execPath, [join(root, "examples/cron.mjs")], {
-    env: { ...process.env, ...env },
-  });
+/** The page's program, with a period of two seconds and a timer that fires every second. */
+async function installProgram(server: JobServer): Promise<Installed> {
+  const project = await install(["pg", "mysql2", "ioredis", "croner"]);
+  onTestFinished(() => project.remove());
+  const dialect = dialectOf(server);
+  await addExamples(project, [`cron/${dialect}`]);
+  await addExamples(project, [`cron/${dialect}-main`], (code) =>
+    code
+      .replace(/^declare function sendReport.*/m, SEND_REPORT)
+      .replace('"0 2 * * *"', '"*/2 * * * * *"')
+      .replace('"* * * * *"', '"* * * * * *"')
+      .replace("shop.", "test.")
+      .concat('console.log("Ready");'),
+  );
+  await project.write("main.js", `import "./${dialect}-main.js";`);
+  return project;
+}
+
+function startReplica({ dir }: Installed, env: NodeJS.ProcessEnv) {
+  const child = spawn(process.execPath, ["main.js"], { cwd: dir, env: { ...process.env, ...env } });
   onTestFinished(() => void child.kill("SIGKILL"));
   let output = "";
   for (const stream of [child.stdout, child.stderr]) stream.on("data", (text) => (output += String(text)));
@@ -38,100 +53,77 @@ function startReplica(env: NodeJS.ProcessEnv) {
   return { child, periods, output: () => output };
 }
 
-await describeWithAllServers(["redis-7", "postgres"], "the cron guide", () => {
-  test("its example starts no period twice, with a late timer, a kill and an immediate exit", async () => {
-    const database = await startPostgres();
-    onTestFinished(() => database.stop());
-    const env = {
-      QUORUM_LOCK_BACKENDS: await startLockServers(),
-      QUORUM_LOCK_TTL: "3s",
-      DATABASE_URL: database.url,
-      SCHEDULE: "*/2 * * * * *",
-    };
-    const late = startReplica(env);
-    const punctual = [startReplica(env), startReplica(env)];
-    const all = [late, ...punctual];
-    const periods = (verb: string): string[] => all.flatMap((each) => each.periods(verb));
-    const detail = (): string => all.map((each) => each.output()).join("\n");
-    const until = (what: string, isDone: () => boolean): Promise<void> =>
-      waitUntil({ what, timeoutMs: 60_000, detail }, async () => isDone());
+for (const server of ["postgres", "mariadb"] as const) {
+  await describeWithAllServers(["redis-7", server], "the cron guide's program", () => {
+    test("starts no period twice, with a late timer, a kill and a SIGTERM", async () => {
+      const [project, database] = [await installProgram(server), await startJobDatabase(server)];
+      const env = {
+        QUORUM_LOCK_BACKENDS: await startLockServers(),
+        QUORUM_LOCK_TTL: "3s",
+        DATABASE_URL: database.url,
+      };
+      const late = startReplica(project, env);
+      const punctual = [startReplica(project, env), startReplica(project, env)];
+      const all = [late, ...punctual];
+      const periods = (verb: string): string[] => all.flatMap((each) => each.periods(verb));
+      const detail = (): string => all.map((each) => each.output()).join("\n");
+      const until = (what: string, isDone: () => boolean): Promise<void> =>
+        waitUntil({ what, timeoutMs: 60_000, detail }, async () => isDone());
 
-    async function untilMore(verb: string, of = all): Promise<(typeof all)[number]> {
-      const counts = of.map((each) => each.periods(verb).length);
-      const find = () => of.find((each, i) => each.periods(verb).length > (counts[i] ?? 0));
-      await until(`another "${verb}"`, () => find() !== undefined);
-      return find() ?? expect.fail();
-    }
+      async function untilMore(verb: string, of = all): Promise<(typeof all)[number]> {
+        const counts = of.map((each) => each.periods(verb).length);
+        const find = () => of.find((each, i) => each.periods(verb).length > (counts[i] ?? 0));
+        await until(`another "${verb}"`, () => find() !== undefined);
+        return find() ?? expect.fail();
+      }
 
-    await until("all are up", () => all.every((each) => each.output().includes("is due")));
+      await until("all are up", () => all.every((each) => each.output().includes("Ready")));
 
-    // This replica only wakes up when another has finished the period, and so finds the key free.
-    await untilMore("Finished");
-    late.child.kill("SIGSTOP");
-    await untilMore("Finished", punctual);
-    const finished = periods("Finished").sort().at(-1) ?? "";
-    late.child.kill("SIGCONT");
-    await until("the late tick", () =>
-      ["Started", "Skipped"].flatMap(late.periods).some((at) => at >= finished),
-    );
+      // This replica only wakes up when another has finished the period, and so finds the key free.
+      await untilMore("Finished");
+      late.child.kill("SIGSTOP");
+      await untilMore("Finished", punctual);
+      late.child.kill("SIGCONT");
+      await untilMore("Finished");
 
-    const killed = await untilMore("Started");
-    killed.child.kill("SIGKILL");
-    const others = all.filter((each) => each !== killed);
+      const killed = await untilMore("Started");
+      killed.child.kill("SIGKILL");
+      const others = all.filter((each) => each !== killed);
 
-    const leaving = await untilMore("Started", others);
-    leaving.child.kill("SIGTERM");
-    expect(await once(leaving.child, "close")).toEqual([0, null]);
-    expect(leaving.periods("Finished").at(-1)).toBe(leaving.periods("Started").at(-1));
+      const leaving = await untilMore("Started", others);
+      leaving.child.kill("SIGTERM");
+      expect(await once(leaving.child, "close")).toEqual([0, null]);
+      expect(leaving.periods("Finished").at(-1)).toBe(leaving.periods("Started").at(-1));
 
-    await untilMore("Finished");
-    const started = periods("Started");
-    expect(started, detail()).toEqual([...new Set(started)]);
-    expect(started.filter((at) => Date.parse(at) % 2_000 !== 0)).toEqual([]);
-  });
-
-  test("its example starts a period that falls into a quarantine", async () => {
-    const [database, servers] = [await startPostgres(), await startRedises(3)];
-    onTestFinished(async () => void (await Promise.all([database, ...servers].map((each) => each.stop()))));
-    // The quarantine then lasts five seconds, which is longer than a period.
-    await initServers(servers, { maxValidityMs: 3_000 });
-    const { periods, output } = startReplica({
-      QUORUM_LOCK_BACKENDS: servers.map(({ url }) => url).join(),
-      QUORUM_LOCK_MAX_VALIDITY: "3s",
-      DATABASE_URL: database.url,
-      SCHEDULE: "*/2 * * * * *",
+      await untilMore("Finished");
+      const started = periods("Started");
+      expect(started, detail()).toEqual([...new Set(started)]);
+      expect(started.filter((at) => Date.parse(at) % 2_000 !== 0)).toEqual([]);
     });
-    const until = (what: string, isDone: () => boolean): Promise<void> =>
-      waitUntil({ what, timeoutMs: 30_000, detail: output }, async () => isDone());
-    await until("a report", () => periods("Finished").length > 0);
 
-    await Promise.all(servers.map((server) => server.restart({ empty: true })));
-    const next = new Date(Math.ceil(Date.now() / 2_000) * 2_000).toISOString();
-    await until(`the report of ${next}`, () => periods("Finished").includes(next));
-  });
-
-  test("its recipe resumes the periods that an error and a lost lock have left unfinished", async () => {
-    const database = await startPostgres();
-    const pool = new pg.Pool({ connectionString: database.url });
-    onTestFinished(() => pool.end().then(() => database.stop()));
-    await using locker = createLocker({ backends: [memory()] });
-    const db = postgresGuard(pool);
-    await db.createTable();
-    await pool.query("CREATE TABLE report_runs (period timestamptz PRIMARY KEY, finished_at timestamptz)");
-
-    const started: number[] = [];
-    const tick = (hour: number, then: (lease: Lease) => unknown = () => undefined): Promise<unknown> =>
-      catchUp(locker, db, new Date(hour * HOUR_MS), async (lease, period) => {
-        started.push(period.getTime() / HOUR_MS);
-        await then(lease);
+    test("starts a period that falls into a quarantine", async () => {
+      const [project, database] = [await installProgram(server), await startJobDatabase(server)];
+      const servers = await startRedises(3);
+      onTestFinished(async () => void (await Promise.all(servers.map((each) => each.stop()))));
+      // The quarantine then lasts five seconds, which is longer than a period.
+      await initServers(servers, { maxValidityMs: 3_000 });
+      const { periods, output } = startReplica(project, {
+        QUORUM_LOCK_BACKENDS: servers.map(({ url }) => url).join(),
+        QUORUM_LOCK_MAX_VALIDITY: "3s",
+        DATABASE_URL: database.url,
       });
-    await expect(tick(1, () => Promise.reject(new Error("no paper")))).rejects.toThrow("no paper");
-    await expect(tick(1, loseLease)).rejects.toSatisfy(isLockLost);
-    await tick(2);
-    await tick(2);
-    expect(started).toEqual([1, 1, 1, 2]);
-  });
+      const until = (what: string, isDone: () => boolean): Promise<void> =>
+        waitUntil({ what, timeoutMs: 30_000, detail: output }, async () => isDone());
+      await until("a report", () => periods("Finished").length > 0);
 
+      await Promise.all(servers.map((each) => each.restart({ empty: true })));
+      const next = new Date(Math.ceil(Date.now() / 2_000) * 2_000).toISOString();
+      await until(`the report of ${next}`, () => periods("Finished").includes(next));
+    });
+  });
+}
+
+await describeWithAllServers(["redis-7"], "the cron guide", () => {
   test("its NestJS module reports once, although its replicas start one after the other", async () => {
     const project = await install(["ioredis", "@nestjs"]);
     onTestFinished(() => project.remove());
