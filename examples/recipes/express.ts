@@ -1,5 +1,12 @@
 import type { Request, RequestHandler, Response } from "express";
-import { AbortedError, LockHeldError, NoQuorumError, type Lease, type Locker } from "quorum-lock";
+import {
+  AbortedError,
+  LockHeldError,
+  NoQuorumError,
+  QuarantinedError,
+  type Lease,
+  type Locker,
+} from "quorum-lock";
 
 // app.post("/carts/:id", locked(locker, (request) => cartKey(request.params.id), updateCart));
 export function locked(
@@ -22,7 +29,7 @@ export function locked(
     } catch (error) {
       if (hasStarted) next(error); // the handler may have committed, so don't invite a retry
       else if (error instanceof LockHeldError) response.sendStatus(409);
-      else if (error instanceof NoQuorumError) response.sendStatus(503);
+      else if (error instanceof NoQuorumError || error instanceof QuarantinedError) response.sendStatus(503);
       else if (!(error instanceof AbortedError)) next(error);
     }
   };

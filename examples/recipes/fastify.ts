@@ -1,12 +1,41 @@
 import { finished } from "node:stream";
 import type { FastifyReply, FastifyRequest } from "fastify";
-import { AbortedError, LockHeldError, NoQuorumError, type Lease, type Locker } from "quorum-lock";
+import {
+  AbortedError,
+  ClosedError,
+  GuardBlockedError,
+  LeaseLostError,
+  LockHeldError,
+  NoQuorumError,
+  QuarantinedError,
+  RolledBackError,
+  StaleTokenError,
+  type Lease,
+  type Locker,
+  type MultiLease,
+} from "quorum-lock";
 
-// app.post("/carts/:id", locked(locker, (request) => cartKey(request.params.id), updateCart));
-export function locked<Request extends FastifyRequest>(
+type LeaseFor<Keys> = Keys extends string ? Lease : MultiLease;
+
+const OUTCOME = "request-outcome";
+const UNAVAILABLE = [NoQuorumError, QuarantinedError, ClosedError];
+const NOTHING_WRITTEN = [StaleTokenError, RolledBackError, GuardBlockedError];
+
+/**
+ * Runs a route's handler under the lock of one key or several. The client gets one of three answers:
+ *
+ * - The handler's own response: the request was applied as that response says.
+ * - An error with `Request-Outcome: not-applied`: nothing was written, so a retry is safe.
+ * - An error with `Request-Outcome: unknown`: the request may have been applied.
+ *
+ * That only holds if the handler's one side effect is its last guarded call, such as a `db.transaction`, and
+ * if the handler doesn't catch that call's error. If yours does more, empty `NOTHING_WRITTEN`.
+ */
+// app.post("/seats", locked(locker, (request) => request.body.seats.map(seatKey), bookSeats));
+export function locked<Request extends FastifyRequest, Keys extends string | readonly string[]>(
   locker: Locker,
-  keyOf: (request: Request) => string,
-  handler: (request: Request, reply: FastifyReply, lease: Lease) => Promise<unknown>,
+  keysOf: (request: Request) => Keys,
+  handler: (request: Request, reply: FastifyReply, lease: LeaseFor<Keys>) => Promise<unknown>,
   waitMs = 5_000,
 ) {
   return async (request: Request, reply: FastifyReply): Promise<unknown> => {
@@ -16,19 +45,34 @@ export function locked<Request extends FastifyRequest>(
     // Fastify's reply never settles if the client leaves, so `return reply.send(stream)` would keep the lock.
     // oxlint-disable-next-line unicorn/no-thenable -- a reply already is one
     reply.then = (resolve) => void finished(reply.raw, () => resolve());
+
     let hasStarted = false;
+    let hasReturned = false;
     try {
-      const options = { waitMs, signal: left.signal };
-      return await locker.withLock(keyOf(request), options, (lease) => {
+      return await locker.withLock(keysOf(request), { waitMs, signal: left.signal }, async (lease) => {
         hasStarted = true;
-        return handler(request, reply, lease);
+        const result = await handler(request, reply, lease as LeaseFor<Keys>);
+        hasReturned = true;
+        return result;
       });
     } catch (error) {
-      if (hasStarted) throw error; // the handler may have committed, so don't invite a retry
-      if (error instanceof LockHeldError) return reply.code(409).send();
-      if (error instanceof NoQuorumError) return reply.code(503).send();
-      if (error instanceof AbortedError) return undefined;
-      throw error;
+      // The guard has let the write commit, so it stands although the lock was lost afterwards.
+      if (hasReturned && error instanceof LeaseLostError) return error.result;
+      if (!hasStarted && error instanceof AbortedError) return undefined; // the client has left
+
+      const status = retryStatusOf(error, hasStarted);
+      reply.header(OUTCOME, hasStarted && status === undefined ? "unknown" : "not-applied");
+      if (status === undefined) throw error;
+      request.log.warn(error);
+      return reply.code(status).send();
     }
   };
+}
+
+/** The status that invites a retry, or undefined for an error that is left to your error handler. */
+function retryStatusOf(error: unknown, hasStarted: boolean): number | undefined {
+  // Once the handler has started, any other error may come from an inner lock, after the commit.
+  if (hasStarted) return NOTHING_WRITTEN.some((kind) => error instanceof kind) ? 503 : undefined;
+  if (error instanceof LockHeldError) return 409;
+  return UNAVAILABLE.some((kind) => error instanceof kind) ? 503 : undefined;
 }
