@@ -72,6 +72,7 @@ async function startShop(framework: Framework, { waitMs = 60_000, addRoute = (_s
   await once(server.listen(0, "127.0.0.1"), "listening");
   onTestFinished(async () => {
     server.close().closeAllConnections();
+    locker.on("warning", () => undefined); // some tests leave a handler running, which close() cuts off
     await locker.close();
   });
 
