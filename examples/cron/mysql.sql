@@ -20,18 +20,19 @@ CREATE TABLE job_runs (
 SELECT * FROM job_runs WHERE job = 'report' ORDER BY period DESC LIMIT 7;
 -- #endregion
 
--- Alert if this returns a row. Fill in your job's time of day, its interval, its first period, and the time
--- that it may take. It looks back 30 days, because the server limits a recursion to 1,000 steps.
+-- Alert if this returns a row. Fill in your job's first period, its interval, and the time that it may take.
+-- It looks back 500 periods, because the server limits a recursion to 1,000 steps.
 -- #region alert
-WITH RECURSIVE schedule (due) AS (
-  SELECT CAST(CONCAT(UTC_DATE(), ' 02:00') AS datetime)
+WITH RECURSIVE settings (earliest, minutes, latest) AS (
+  SELECT CAST('2027-01-01 02:00' AS datetime), 24 * 60, UTC_TIMESTAMP() - INTERVAL 1 HOUR
+), schedule (due, n) AS (
+  SELECT earliest + INTERVAL (TIMESTAMPDIFF(MINUTE, earliest, latest) DIV minutes * minutes) MINUTE, 1 FROM settings
   UNION ALL
-  SELECT due - INTERVAL 24 HOUR FROM schedule WHERE due > UTC_TIMESTAMP() - INTERVAL 30 DAY
+  SELECT due - INTERVAL minutes MINUTE, n + 1 FROM schedule, settings WHERE n < 500
 )
 SELECT due AS period, coalesce(status, 'missing') AS status, attempts, host, error
-FROM schedule
+FROM schedule JOIN settings ON due BETWEEN earliest AND latest
 LEFT JOIN job_runs ON job = 'report' AND period = due
-WHERE due BETWEEN '2027-01-01 02:00' AND UTC_TIMESTAMP() - INTERVAL 1 HOUR
-  AND NOT status <=> 'succeeded'
+WHERE NOT status <=> 'succeeded'
 ORDER BY due;
 -- #endregion

@@ -33,7 +33,7 @@ const FAIL_INTERRUPTED = `
 // The fewest attempts come first, so that a period that keeps failing doesn't hold up later ones.
 const NEXT = `
   SELECT DATE_FORMAT(period, '%Y-%m-%dT%H:%i:%sZ') AS iso FROM job_runs
-  WHERE job = ? AND status <> 'succeeded' AND attempts < ?
+  WHERE job = ? AND status <> 'succeeded' AND attempts < ? AND period <= UTC_TIMESTAMP()
     AND (attempts = 0 OR ended_at <= UTC_TIMESTAMP(3) - INTERVAL ? * 1000 MICROSECOND)
   ORDER BY attempts, period LIMIT 1`;
 const START = `

@@ -31,7 +31,7 @@ const FAIL_INTERRUPTED = `
 // The fewest attempts come first, so that a period that keeps failing doesn't hold up later ones.
 const NEXT = `
   SELECT period FROM job_runs
-  WHERE job = $1 AND status <> 'succeeded' AND attempts < $2
+  WHERE job = $1 AND status <> 'succeeded' AND attempts < $2 AND period <= now()
     AND (attempts = 0 OR ended_at <= now() - $3 * interval '1 millisecond')
   ORDER BY attempts, period LIMIT 1`;
 const START = `

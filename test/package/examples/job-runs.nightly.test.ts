@@ -179,6 +179,31 @@ for (const server of ["postgres", "mariadb", "mariadb-11.8", "mysql-8.4"] as con
       expect(await runs()).toMatchObject([{ status: "succeeded", attempts: 2, host: b.name }]);
     });
 
+    test.each([15, 60, 10_080])(
+      "alerts on each missing period of a job that runs every %i minutes",
+      async (minutes) => {
+        const database = await startJobDatabase(server);
+        // The fifth period came due a few minutes ago.
+        const firstMs = Math.floor(Date.now() / 60_000 - 65 - 4 * minutes) * 60_000;
+        const query = database
+          .statement("alert")
+          .replace("2027-01-01 02:00", new Date(firstMs).toISOString().slice(0, 16).replace("T", " "))
+          .replace("24 * 60", `${minutes}`)
+          .replace("24 hours", `${minutes} minutes`);
+        const periods = (await database.rows(query)).map(
+          ({ period }) => (Number(period) - firstMs) / 60_000 / minutes,
+        );
+        expect(periods).toEqual([0, 1, 2, 3, 4]);
+      },
+    );
+
+    test("doesn't run a period before its time", async () => {
+      const { database, hosts, started } = await startFleet(server);
+      await database.rows("INSERT INTO job_runs (job, period) VALUES ('report', '2999-01-01 02:00')");
+      for (let i = 0; i < 2; i++) await hosts[0].tick(1);
+      expect(started).toEqual([night(1)]);
+    });
+
     test("alerts on periods that have failed, hang or have no row, until they are run again", async () => {
       const { database, hosts, started } = await startFleet(server);
       const [a, b] = hosts;
