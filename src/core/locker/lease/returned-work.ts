@@ -13,6 +13,8 @@ interface LazyWork {
   readonly remedy: string;
 }
 
+type Collection = unknown[] | Set<unknown> | Map<unknown, unknown>;
+
 const THENABLE: LazyWork = {
   what: "a collection of queries or other thenables",
   remedy: "Wrap it in Promise.all()",
@@ -34,10 +36,14 @@ export class ReturnedWork {
   readonly #promises: Promise<unknown>[] = [];
   #seen: Set<object> | undefined;
   #lazy: LazyWork | undefined;
+  /** The prototypes of objects that have turned out to be data. */
+  readonly #ofData = new Set<unknown>();
+  /** Comparing with this one first halves the time for rows of one class. */
+  #ofLatestData: unknown;
 
   /** Undefined if the result is only data. */
   static in(result: unknown): ReturnedWork | undefined {
-    if (typeof result !== "object" || result === null) return undefined;
+    if (!isObject(result)) return undefined;
     const work = new ReturnedWork();
     work.#search(result);
     return work.#promises.length > 0 || work.#lazy !== undefined ? work : undefined;
@@ -79,19 +85,48 @@ export class ReturnedWork {
 
   /** Keeps the order of a collection, which decides between promises that have already rejected. */
   #search(root: unknown): void {
-    const values = [root];
-    // The loop also visits the values that it adds.
-    for (const value of values) {
-      if (typeof value !== "object" || value === null) continue;
+    if (!isObject(root)) return;
+    if (!isCollection(root)) return this.#probe(root);
 
-      if (isCollection(value)) {
-        if (this.#isNew(value)) for (const item of value.values()) values.push(item);
-      } else if (isNativePromise(value)) {
-        if (this.#isNew(value)) this.#promises.push(value);
-      } else {
-        this.#lazy ??= lazyWorkOf(value);
+    const collections = [root];
+    // The loop also visits the collections that it adds.
+    for (const collection of collections) this.#searchItems(collection, collections);
+  }
+
+  /**
+   * An item with the prototype of earlier data is only asked for `then`, which execa's subprocess has as its
+   * own property. All probes on each of a million rows would take ten times as long as a loop over them.
+   */
+  #searchItems(collection: Collection, collections: Collection[]): void {
+    let isFirst = true;
+    let hasCollections = false;
+    for (const item of collection.values()) {
+      if (!isObject(item)) continue;
+      if (!isFirst && !hasThen(item) && this.#isLikeData(Object.getPrototypeOf(item))) continue;
+      isFirst = false;
+
+      if (!isCollection(item)) {
+        this.#probe(item);
+        continue;
       }
+      if (!hasCollections && !this.#isNew(collection)) return;
+      hasCollections = true;
+      collections.push(item);
     }
+  }
+
+  #isLikeData(prototype: unknown): boolean {
+    return prototype === this.#ofLatestData || this.#ofData.has(prototype);
+  }
+
+  #probe(value: object): void {
+    if (isNativePromise(value)) {
+      if (this.#isNew(value)) this.#promises.push(value);
+      return;
+    }
+    const lazy = lazyWorkOf(value);
+    if (lazy === undefined) this.#ofData.add((this.#ofLatestData = Object.getPrototypeOf(value)));
+    else this.#lazy ??= lazy;
   }
 
   /** A collection may contain itself. */
@@ -101,7 +136,20 @@ export class ReturnedWork {
   }
 }
 
-function isCollection(value: object): value is unknown[] | Set<unknown> | Map<unknown, unknown> {
+function isObject(value: unknown): value is object {
+  return typeof value === "object" && value !== null;
+}
+
+function hasThen(value: object): boolean {
+  try {
+    return typeof (value as Partial<PromiseLike<unknown>>).then === "function";
+  } catch {
+    // A strict proxy throws on unknown properties, as in `lazyWorkOf`.
+    return false;
+  }
+}
+
+function isCollection(value: object): value is Collection {
   return Array.isArray(value) || types.isSet(value) || types.isMap(value);
 }
 
