@@ -12,16 +12,25 @@ import { query, type Answer } from "./query.js";
 export type Replies<Reply> = readonly (Reply | undefined)[];
 
 interface ReadPlan<Reply> extends Pick<Requester, "ignoresExpiry"> {
+  /** As in an attempt, these are only asked once another backend is far behind the first answer. */
   readonly spared?: EndpointSet;
   /** Ends the round with the replies so far. */
   readonly interruption?: Interruption;
   /** Must end by itself, as `query` does. A backend's fault is a reply too. */
   read(endpoint: Endpoint, requester: Requester): Promise<Reply>;
-  /**
-   * `DECIDED`, or how long to wait for further replies. `overdueInMs` is the time until all that are missing
-   * are overdue. The round also ends once none is missing.
-   */
-  patienceMs(replies: Replies<Reply>, time: { overdueInMs: number; isTimer: boolean }): number;
+  /** `DECIDED`, or how long to wait for further replies. The round also ends once none is missing. */
+  patienceMs(replies: Replies<Reply>, progress: Progress): number;
+}
+
+interface Progress {
+  /** The backends that have been asked, and have yet to reply. */
+  readonly missing: readonly Endpoint[];
+  /** The time until all of those are overdue. */
+  readonly overdueInMs: number;
+  /** See `Round.behindInMs`. */
+  readonly behindInMs: number;
+  /** True if the last time to wait is up. */
+  readonly isTimer: boolean;
 }
 
 /** Rejects as `read` does, which is with `CLOSED`. */
@@ -29,7 +38,7 @@ export async function readRound<Reply extends object>(
   context: LockerContext,
   { spared = NO_ENDPOINTS, interruption = NEVER, ignoresExpiry, read, patienceMs }: ReadPlan<Reply>,
 ): Promise<Replies<Reply>> {
-  const asked = context.endpoints.filter(({ index }) => !has(spared, index));
+  const { endpoints } = context;
   let isOver = false;
   let failure: Error | undefined;
   const round = new Round<Reply>(context, {
@@ -39,22 +48,35 @@ export async function readRound<Reply extends object>(
     isObsolete: () => isOver,
   });
   const replies = (): Replies<Reply> =>
-    context.endpoints.map(({ index }) => round.answers[index] as Reply | undefined);
+    endpoints.map(({ index }) => round.answers[index] as Reply | undefined);
 
-  function step(now: Instant, isTimer: boolean): number {
-    const missing = asked.filter(({ index }) => round.answers[index] === undefined);
-    if (missing.length === 0 || failure !== undefined || interruption.interrupted()) return DECIDED;
-    // An endpoint that is still connecting has no request in flight, so it would never be overdue.
-    const dueInMs = missing.filter((each) => each.isConnected).map(({ pace }) => pace.overdueInMs(now));
-    return patienceMs(replies(), { overdueInMs: Math.max(0, ...dueInMs), isTimer });
-  }
+  const unasked = (): readonly Endpoint[] => endpoints.filter(({ index }) => !has(round.asked, index));
 
-  for (const endpoint of asked) {
+  function ask(endpoint: Endpoint): void {
     round.follow(endpoint, read(endpoint, round)).catch((error: Error) => {
       failure ??= error;
       round.wake();
     });
   }
+
+  function step(now: Instant, isTimer: boolean): number {
+    const isMissing = ({ index }: Endpoint): boolean =>
+      has(round.asked, index) && round.answers[index] === undefined;
+    if (!endpoints.some(isMissing) || failure !== undefined || interruption.interrupted()) return DECIDED;
+
+    const behindInMs = round.behindInMs(now);
+    if (behindInMs < 1) unasked().forEach(ask);
+
+    const missing = endpoints.filter(isMissing);
+    // An endpoint that is still connecting has no request in flight, so it would never be overdue.
+    const dueInMs = missing.filter((each) => each.isConnected).map(({ pace }) => pace.overdueInMs(now));
+    const overdueInMs = Math.max(0, ...dueInMs);
+    const waitMs = patienceMs(replies(), { missing, overdueInMs, behindInMs, isTimer });
+    // A backend that is overdue is a reason to ask the spared ones, and not to give up.
+    return waitMs === DECIDED || unasked().length === 0 || behindInMs === Infinity ? waitMs : behindInMs;
+  }
+
+  for (const endpoint of endpoints) if (!has(spared, endpoint.index)) ask(endpoint);
   const stopListening = interruption.listen(() => round.wake());
   await round.until(step);
   isOver = true;

@@ -58,7 +58,7 @@ function recordWrites(backend: Backend, writes: string[]): Backend {
 }
 
 /** Returns a function that lists where the pending timers were started. */
-function watchTimers(system: System): () => readonly string[] {
+export function watchTimers(system: System): () => readonly string[] {
   const pending = new Map<Timer, string>();
   const { startTimer, cancelTimer } = { ...system };
   system.startTimer = (purpose, delayMs, run) => {
@@ -100,7 +100,7 @@ interface Collection {
  * Returns a function that gives the size of every `Map` and `Set` that the locker has added to, even a
  * private one.
  */
-function watchCollections(): () => ReadonlyMap<object, Collection> {
+export function watchCollections(): () => ReadonlyMap<object, Collection> {
   const known = new WeakSet<object>();
   const found: [{ readonly size: number }, string][] = [];
   const note = (collection: { readonly size: number }): void => {

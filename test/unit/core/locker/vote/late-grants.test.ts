@@ -327,7 +327,7 @@ describe("a late extension", () => {
     expect(links.map(({ calls }, i) => calls.release - (before[i] ?? 0)).sort((a, b) => a - b)).toEqual([
       1, 1, 2,
     ]);
-    expect((await stage.error(extending)).code).toBe("LEASE_LOST");
+    expect(await stage.wait(extending)).toBe(0);
     await stage.time.advance(100);
     expect(await stage.owners("key")).toEqual([undefined, undefined, undefined]);
   });

@@ -1,0 +1,95 @@
+/** Every host gets its turn, even a distant one beside a host that loops on the same lock. */
+import { expect } from "vitest";
+import type { Locker } from "../../../src/index.js";
+import { fc } from "../../support/fast-check.js";
+import { itHolds } from "./holds.js";
+import { codeOf, World, type QuorumName } from "./world.js";
+
+type Options = { readonly waitMs: number } | { readonly signal: AbortSignal };
+type Use = (locker: Locker, options: Options, work: () => Promise<void>) => Promise<unknown>;
+
+const lock: Use = (locker, ...rest) => locker.withLock("a", ...rest);
+const keys: Use = (locker, ...rest) => locker.withLock(["a", "b"], ...rest);
+const read: Use = (locker, ...rest) => locker.readWriteLock("a").withRead(...rest);
+const write: Use = (locker, ...rest) => locker.readWriteLock("a").withWrite(...rest);
+
+interface Contest {
+  readonly looping: Use;
+  readonly distant: Use;
+  /** How many can hold the lock at once. Default: 1. */
+  readonly holders?: number;
+}
+
+function semaphore(permits: number): Contest {
+  const use: Use = (locker, ...rest) => locker.semaphore("a", { permits }).withPermit(...rest);
+  return { looping: use, distant: use, holders: permits };
+}
+
+const CONTESTS: Readonly<Record<string, Contest>> = {
+  "a lock": { looping: lock, distant: lock },
+  "two keys": { looping: keys, distant: keys },
+  "two keys beside one of them": { looping: lock, distant: keys },
+  "one key beside two": { looping: keys, distant: lock },
+  "one permit": semaphore(1),
+  "three permits": semaphore(3),
+  "ten permits": semaphore(10),
+  "a reader beside writers": { looping: write, distant: read },
+  "a writer beside readers": { looping: read, distant: write },
+  "a writer beside writers": { looping: write, distant: write },
+};
+
+function scenarioOn(...quorums: readonly QuorumName[]) {
+  return fc.record({
+    seed: fc.nat(),
+    quorum: fc.constantFrom(...quorums),
+    contest: fc.constantFrom(...Object.keys(CONTESTS)),
+    roundTripMs: fc.constantFrom(1, 5, 20, 45, 70),
+    holdMs: fc.constantFrom(10, 30, 100, 300),
+    /** The looping host's callers, beyond those that can hold the lock. */
+    backlog: fc.nat(2),
+    endedBy: fc.constantFrom("waitMs", "signal"),
+  });
+}
+export type Scenario =
+  ReturnType<typeof scenarioOn> extends fc.Arbitrary<infer Generated> ? Generated : never;
+
+const CALLS = 20;
+
+itHolds(
+  "a host that asks for a tenth of the turns gets four of five, within ten turns and ten round trips",
+  { scenario: scenarioOn("three Redis", "five Redis", "mixed", "PostgreSQL"), byDay: 30 },
+  async (given) => {
+    expect(await servedPart(given, 10 * (given.holdMs + given.roundTripMs))).toBeGreaterThanOrEqual(0.8);
+  },
+);
+
+/** The part of the distant host's calls that get their lock within `waitMs`. */
+export async function servedPart(given: Scenario, waitMs: number): Promise<number> {
+  const { roundTripMs, holdMs } = given;
+  const { looping, distant, holders = 1 } = CONTESTS[given.contest] as Contest;
+  const world = new World(given.quorum, given.seed);
+  const { time } = world;
+  const [near, far] = [await world.host(1), await world.host(roundTripMs)];
+  const work = (): Promise<void> => time.sleep(holdMs * (0.5 + time.random()));
+
+  let isOver = false;
+  async function loop(): Promise<void> {
+    while (!isOver) await looping(near.locker, { waitMs: 600_000 }, work);
+  }
+  const loops = Array.from({ length: holders + given.backlog }, loop);
+
+  // The distant host's turn also lasts for the round trips of its grant and its release.
+  const gapMs = (10 * (holdMs + 2 * roundTripMs)) / holders;
+  const outcomes: Promise<string>[] = [];
+  for (let i = 0; i < CALLS; i++) {
+    // A host that is idle asks sooner than it must, which saves most of the simulation's time.
+    const idle = Promise.all(outcomes).then(() => time.sleep(roundTripMs + 2 * holdMs * time.random()));
+    await world.wait(Promise.race([time.sleep(gapMs * (0.5 + time.random())), idle]));
+    const options = given.endedBy === "waitMs" ? { waitMs } : { signal: world.timeout(waitMs) };
+    outcomes.push(distant(far.locker, options, work).then(() => "served", codeOf));
+  }
+  const served = (await world.wait(Promise.all(outcomes))).filter((each) => each === "served");
+  isOver = true;
+  await world.wait(Promise.all(loops));
+  return served.length / CALLS;
+}
