@@ -3,7 +3,7 @@
  * place of one. All of its connections share the guarded transaction.
  */
 import { callbackify } from "node:util";
-import type { DriverMethod } from "./run-transaction.js";
+import type { DriverMethod } from "./transaction-connection.js";
 
 interface Statements {
   readonly query: DriverMethod;

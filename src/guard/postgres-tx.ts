@@ -1,6 +1,6 @@
 /** The `tx` of `postgresGuard`. It has the shape of a pg pool, so that an ORM can take it in place of one. */
 import { EventEmitter } from "node:events";
-import type { DriverMethod } from "./run-transaction.js";
+import type { DriverMethod } from "./transaction-connection.js";
 
 /** What `connect` resolves to. Like the pool, it emits nothing, because the guard handles the connection. */
 class TransactionClient extends EventEmitter {

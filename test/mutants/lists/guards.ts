@@ -9,6 +9,8 @@ const MYSQL = "src/guard/mysql";
 const MYSQL_CHECK = "src/guard/mysql-check";
 const MYSQL_MARKS = "src/guard/mysql-marks";
 const RUN_TRANSACTION = "src/guard/run-transaction";
+const TRANSACTION_LIFE = "src/guard/transaction-life";
+const TRANSACTION_ERRORS = "src/guard/transaction-errors";
 const POSTGRES_SQL = "src/guard/postgres-sql";
 const MYSQL_SQL = "src/guard/mysql-sql";
 const MONGODB = "src/guard/mongodb";
@@ -296,12 +298,12 @@ export const GUARD_BUGS: readonly Bug[] = [
   },
   {
     name: "a guarded transaction: an ORM's unfinished transaction commits",
-    edits: [edit(RUN_TRANSACTION, "this.#fatalError ??= this.#inner?.errorAtEnd();", "")],
+    edits: [edit(RUN_TRANSACTION, "if (unfinished !== undefined) this.#life.veto(unfinished);", "")],
     caughtBy: byTest(ORMS_TEST, "commits nothing"),
   },
   {
     name: "a guarded transaction: work that an ORM has rolled back commits",
-    edits: [edit(RUN_TRANSACTION, "this.fail(this.#innerRollbackError);", "")],
+    edits: [edit(RUN_TRANSACTION, "this.#life.onInnerRollback();", "")],
     caughtBy: byTest(ORMS_TEST, "its rollback fails the guarded transaction"),
   },
   {
@@ -311,12 +313,12 @@ export const GUARD_BUGS: readonly Bug[] = [
   },
   {
     name: "a guarded transaction: an advisory lock stays in the pool",
-    edits: [edit(RUN_TRANSACTION, "if (this.#mayHoldSessionLock)", "if (false)")],
+    edits: [edit(RUN_TRANSACTION, "if (this.#life.mayHoldSessionLock)", "if (false)")],
     caughtBy: byTest(ORMS_TEST, "leaves no advisory lock"),
   },
   {
     name: "a guarded transaction: an aborted transaction counts as committed",
-    edits: [edit(RUN_TRANSACTION, 'state === "failed"', "false")],
+    edits: [edit(TRANSACTION_LIFE, 'case "failed":', 'case "failed": return;')],
     caughtBy: byTest(POSTGRES_CORE_TEST, "doesn't report success if the callback swallows an error"),
   },
   {
@@ -337,35 +339,29 @@ export const GUARD_BUGS: readonly Bug[] = [
   },
   {
     name: "a guarded transaction: a statement that ends the transaction is sent",
-    edits: [edit(RUN_TRANSACTION, "refusal === undefined ?", "true ?")],
+    edits: [edit(TRANSACTION_ERRORS, "refusal === undefined ?", "true ?")],
     caughtBy: byTest(POSTGRES_CORE_TEST, "runs nothing of a list of statements"),
   },
   {
     name: "a guarded transaction: a rollback is claimed after a hidden commit",
-    edits: [edit(RUN_TRANSACTION, "||= sql.mayHideCommit", "||= false")],
+    edits: [edit(TRANSACTION_LIFE, "||= sql.mayHideCommit", "||= false")],
     caughtBy: byTest(POSTGRES_CORE_TEST, "commits nothing more after a hidden COMMIT"),
   },
   {
     name: "a guarded transaction: a refusal hides a procedure's commit",
-    edits: [edit(RUN_TRANSACTION, "&& !mayHideCommit", "")],
+    edits: [edit(TRANSACTION_LIFE, "&& !this.#mayHaveHiddenCommit", "")],
     caughtBy: byTest(MYSQL_TEST, "a later refusal doesn't hide"),
   },
   {
     name: "a guarded transaction: a list of statements counts as one plain statement",
     edits: [
-      edit(RUN_TRANSACTION, "plan.onlyStatement?.isPlain === true", "plan.onlyStatement !== undefined"),
+      edit(TRANSACTION_LIFE, "plan.onlyStatement?.isPlain === true", "plan.onlyStatement !== undefined"),
     ],
     caughtBy: byTest(MYSQL_TEST, "doesn't report success for a query that hides a rollback"),
   },
   {
     name: "a guarded transaction: work commits after its signal has aborted",
-    edits: [
-      edit(
-        RUN_TRANSACTION,
-        "async commit(): Promise<void> { this.#assertCanCommit();",
-        "async commit(): Promise<void> { if (this.#fatalError !== undefined) throw this.#fatalError;",
-      ),
-    ],
+    edits: [edit(RUN_TRANSACTION, "startCommit(this.#stop())", "startCommit(undefined)")],
     caughtBy: byTest(POSTGRES_TEST, "random programs store what their outcomes say"),
   },
   {
@@ -392,7 +388,7 @@ export const GUARD_BUGS: readonly Bug[] = [
   },
   {
     name: "a guarded transaction: a guard passes on its tx",
-    edits: [edit(RUN_TRANSACTION, "text.includes(GUARD_COMMENT)", "false")],
+    edits: [edit(TRANSACTION_ERRORS, "text.includes(GUARD_COMMENT)", "false")],
     caughtBy: byTest(POSTGRES_CORE_TEST, "refuses a nested call"),
   },
   {

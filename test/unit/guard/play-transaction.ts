@@ -5,13 +5,13 @@ import { QuorumLockError } from "../../../src/core/errors/errors.js";
 import { causeChainOf } from "../../../src/core/errors/format.js";
 import { LEADERSHIP } from "../../../src/core/runtime/leadership.js";
 import { readMysqlSql } from "../../../src/guard/mysql-sql.js";
-import {
-  runTransaction,
-  type DriverMethod,
-  type TransactionConnection,
-  type TransactionPlan,
-  type TransactionState,
-} from "../../../src/guard/run-transaction.js";
+import { runTransaction } from "../../../src/guard/run-transaction.js";
+import type {
+  DriverMethod,
+  TransactionConnection,
+  TransactionPlan,
+  TransactionState,
+} from "../../../src/guard/transaction-connection.js";
 
 export const IDLE_TIMEOUT_MS = 1_000;
 /** A statement's result that suggests the end of the transaction. */
