@@ -1,9 +1,9 @@
 /** Checks fencing tokens for a resource in this process's memory. */
 import { StaleTokenError } from "../core/errors/errors.js";
-import { checkLeases, type LeaseLike, type MultiLeaseLike } from "./lease.js";
-import { refuseEnded, reportingRejectionSync } from "./rejection.js";
+import { checkLeases, type LeaseLike, type MultiLeaseLike } from "./shared/lease.js";
+import { refuseEnded, reportingRejectionSync } from "./shared/rejection.js";
 
-export type { CheckedLease, LeaseLike, MultiLeaseLike } from "./lease.js";
+export type { CheckedLease, LeaseLike, MultiLeaseLike } from "./shared/lease.js";
 
 /** Protects one resource in this process; see {@link memoryGuard}. */
 export interface MemoryGuard {

@@ -8,7 +8,7 @@ import { expect, test } from "vitest";
 import * as memoryAdapter from "../../src/backends/memory.js";
 import { partsOf } from "../../src/core/runtime/lease-parts.js";
 import * as guard from "../../src/guard/http.js";
-import { endOf, leadershipOf } from "../../src/guard/lease.js";
+import { endOf, leadershipOf } from "../../src/guard/shared/lease.js";
 import * as ours from "../../src/index.js";
 import { loseLease } from "../../src/testing/index.js";
 

@@ -1,7 +1,7 @@
 import { randomUUID } from "node:crypto";
 import { expect, onTestFinished } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
-import type { LeaseLike } from "../../../src/guard/lease.js";
+import type { LeaseLike } from "../../../src/guard/shared/lease.js";
 import { createLocker, isLockLost, type Locker, type LockerEvents } from "../../../src/index.js";
 import { loseLease } from "../../../src/testing/index.js";
 

@@ -1,6 +1,6 @@
 import { randomUUID } from "node:crypto";
 import { expect } from "vitest";
-import type { MultiLeaseLike } from "../../../src/guard/lease.js";
+import type { MultiLeaseLike } from "../../../src/guard/shared/lease.js";
 
 /** Fails unless `pass` raises the mark of each of five keys, and rejects a stale token in any position. */
 export async function expectEveryKeyGuarded(

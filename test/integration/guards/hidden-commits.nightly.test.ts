@@ -5,9 +5,9 @@
 import mysql from "mysql2/promise";
 import pg from "pg";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { readMysqlSql } from "../../../src/guard/mysql-sql.js";
-import { readPostgresSql } from "../../../src/guard/postgres-sql.js";
-import type { Sql } from "../../../src/guard/statement-list.js";
+import { readMysqlSql } from "../../../src/guard/mysql/mysql-sql.js";
+import { readPostgresSql } from "../../../src/guard/postgres/postgres-sql.js";
+import type { Sql } from "../../../src/guard/sql/statement-list.js";
 import { fc } from "../../support/fast-check.js";
 import { describeWithServers } from "../../support/servers/needs.js";
 import type { RunningServer } from "../../support/servers/running-server.js";

@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { StaleTokenError } from "../../../src/core/errors/errors.js";
-import type { CheckedLease } from "../../../src/guard/lease.js";
+import type { CheckedLease } from "../../../src/guard/shared/lease.js";
 import { seededRandom } from "../../../src/testing/random.js";
 
 /** The points in a write where a holder may be paused. */

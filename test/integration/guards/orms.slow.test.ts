@@ -5,7 +5,7 @@ import { Kysely, Migrator, PostgresDialect, sql as kyselySql } from "kysely";
 import pg from "pg";
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { postgresGuard, type PostgresGuard } from "../../../src/guard/postgres.js";
-import { layersOf } from "../../../src/guard/server-error.js";
+import { layersOf } from "../../../src/guard/shared/server-error.js";
 import { isLockLost, OutcomeUnknownError } from "../../../src/index.js";
 import { loseLease } from "../../../src/testing/index.js";
 import { eventually } from "../../support/kit.js";

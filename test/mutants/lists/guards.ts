@@ -6,18 +6,18 @@ const HTTP = "src/guard/http";
 const REDIS = "src/guard/redis";
 const POSTGRES = "src/guard/postgres";
 const MYSQL = "src/guard/mysql";
-const MYSQL_CHECK = "src/guard/mysql-check";
-const MYSQL_MARKS = "src/guard/mysql-marks";
-const RUN_TRANSACTION = "src/guard/run-transaction";
-const TRANSACTION_LIFE = "src/guard/transaction-life";
-const TRANSACTION_ERRORS = "src/guard/transaction-errors";
-const POSTGRES_SQL = "src/guard/postgres-sql";
-const MYSQL_SQL = "src/guard/mysql-sql";
+const MYSQL_CHECK = "src/guard/mysql/mysql-check";
+const MYSQL_MARKS = "src/guard/mysql/mysql-marks";
+const RUN_TRANSACTION = "src/guard/sql/run-transaction";
+const TRANSACTION_LIFE = "src/guard/sql/transaction-life";
+const TRANSACTION_ERRORS = "src/guard/sql/transaction-errors";
+const POSTGRES_SQL = "src/guard/postgres/postgres-sql";
+const MYSQL_SQL = "src/guard/mysql/mysql-sql";
 const MONGODB = "src/guard/mongodb";
 
 const MEMORY_UNIT_TEST = "test/unit/guard/memory.test.ts";
 const HTTP_UNIT_TEST = "test/unit/guard/http.test.ts";
-const STATEMENT_LIST_TEST = "test/unit/guard/statement-list.test.ts";
+const STATEMENT_LIST_TEST = "test/unit/guard/sql/statement-list.test.ts";
 const MEMORY_TEST = "test/integration/guards/memory.slow.test.ts";
 const HTTP_TEST = "test/integration/guards/http.slow.test.ts";
 const REDIS_TEST = "test/integration/guards/redis.slow.test.ts";
@@ -451,7 +451,7 @@ export const GUARD_BUGS: readonly Bug[] = [
   {
     name: "a transaction on tx: a second one begins",
     edits: [
-      edit("src/guard/inner-transaction", 'this.#state === "open" ? "second BEGIN" : command', "command"),
+      edit("src/guard/sql/inner-transaction", 'this.#state === "open" ? "second BEGIN" : command', "command"),
     ],
     caughtBy: byTest(ORMS_TEST, "two at once"),
   },

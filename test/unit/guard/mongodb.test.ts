@@ -1,4 +1,4 @@
-/** The guard's own decisions. stores/guard/mongodb.test.ts shows that a server runs its commands this way. */
+/** The guard's own decisions. test/integration/guards shows that a server runs its commands this way. */
 import { expect, test } from "vitest";
 import { mongodbGuard } from "../../../src/guard/mongodb.js";
 import { loseLease } from "../../../src/testing/index.js";

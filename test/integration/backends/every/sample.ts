@@ -9,7 +9,7 @@
  * - `<seal>`: at the end of a path, a hash of the value at its parent.
  */
 import { hash } from "node:crypto";
-import type { CheckedLease } from "../../../../src/guard/lease.js";
+import type { CheckedLease } from "../../../../src/guard/shared/lease.js";
 import type { After, Running } from "./store.js";
 
 /** By key, path or table. */

@@ -4,7 +4,7 @@ import { MongoClient } from "mongodb";
 import mysql2 from "mysql2/promise";
 import pg from "pg";
 import { expect } from "vitest";
-import type { LeaseLike, MultiLeaseLike } from "../../../../src/guard/lease.js";
+import type { LeaseLike, MultiLeaseLike } from "../../../../src/guard/shared/lease.js";
 import { test } from "../../../support/kit.js";
 import { chosenStores, describeStore, start, type After } from "../every/store.js";
 import { DIRECTIONS, type Version } from "./versions.js";

@@ -2,7 +2,7 @@ import { inspect } from "node:util";
 import { describe, expect, test } from "vitest";
 import { memory } from "../../../../../src/backends/memory.js";
 import { partsOf } from "../../../../../src/core/runtime/lease-parts.js";
-import { endOf } from "../../../../../src/guard/lease.js";
+import { endOf } from "../../../../../src/guard/shared/lease.js";
 import { createLocker, type Lease, type Locker } from "../../../../../src/index.js";
 import { loseLease } from "../../../../../src/testing/index.js";
 import { startedClient, startedStage } from "../stage.js";
