@@ -34,33 +34,82 @@ const ESCAPABLE: Readonly<Record<Mode, readonly string[]>> = {
   NO_BACKSLASH_ESCAPES: [],
 };
 
-/** Includes what the manual lists under "Statements That Cause an Implicit Commit". */
-const ENDING = String.raw`BEGIN|START|COMMIT|ROLLBACK(?!(\s+WORK)?\s+TO\b)|(CREATE|DROP)(?!(\s+OR\s+REPLACE)?\s+(TEMPORARY|PREPARE)\b)|ALTER|RENAME|TRUNCATE|LOCK|GRANT|REVOKE|ANALYZE|CHECK|OPTIMIZE|REPAIR|FLUSH|CACHE|LOAD\s+INDEX`;
-const ENDING_STATEMENT = new RegExp(String.raw`^(${ENDING})\b`, "i");
-/** CALL and EXECUTE run statements that we can't see. The others commit in some of their forms. */
-const DOUBTFUL = String.raw`CALL|EXECUTE|RESET|INSTALL|UNINSTALL|BACKUP|SET\s+(PASSWORD|DEFAULT\s+ROLE)`;
+// Statements that end the transaction
+
+/** Matches `COMMIT` and `ROLLBACK WORK`, but not `ROLLBACK TO mine`. */
+const TRANSACTION_CONTROL = String.raw`BEGIN|START|COMMIT|ROLLBACK(?!(\s+WORK)?\s+TO\b)`;
+/** Matches `DROP TABLE t`, but not `CREATE TEMPORARY TABLE t` or `DROP PREPARE s`. */
+const CREATE_OR_DROP = String.raw`(CREATE|DROP)(?!(\s+OR\s+REPLACE)?\s+(TEMPORARY|PREPARE)\b)`;
 /**
- * In MariaDB, a further statement can follow one of these without a semicolon, as in `IF a THEN COMMIT`. A
- * label may come first.
+ * More of what the manual lists under "Statements That Cause an Implicit Commit". Matches `TRUNCATE t` and
+ * `LOAD INDEX INTO CACHE t`, but not `LOAD DATA`.
  */
-const COMPOUND = String.raw`([^\s:]+\s*:\s*)?(IF|ELSE|ELSEIF|CASE|WHEN|BEGIN|LOOP|WHILE|REPEAT|FOR|DECLARE|SET\s+STATEMENT)\b`;
-/** The splitter blanks a quoted name, so any of those may be this variable. */
+const IMPLICIT_COMMIT = String.raw`ALTER|RENAME|TRUNCATE|LOCK|GRANT|REVOKE|ANALYZE|CHECK|OPTIMIZE|REPAIR|FLUSH|CACHE|LOAD\s+INDEX`;
+/** Any of the three, such as `COMMIT`, `DROP` or `ALTER`. */
+const ENDING = `${TRANSACTION_CONTROL}|${CREATE_OR_DROP}|${IMPLICIT_COMMIT}`;
+/** A statement that the guard refuses. Matches `check table t`, but not `CHECKSUM TABLE t`. */
+const ENDING_STATEMENT = new RegExp(String.raw`^(${ENDING})\b`, "i");
+
+// Statements that may commit
+
+/**
+ * CALL and EXECUTE run statements that we can't see. The others commit in some of their forms. Matches
+ * `CALL pay()` and `SET PASSWORD`, but not `SET ROLE`.
+ */
+const DOUBTFUL = String.raw`CALL|EXECUTE|RESET|INSTALL|UNINSTALL|BACKUP|SET\s+(PASSWORD|DEFAULT\s+ROLE)`;
+/** Matches `again: ` in `again: LOOP`. */
+const LABEL = String.raw`[^\s:]+\s*:\s*`;
+/**
+ * In MariaDB, a further statement can follow one of these without a semicolon. Matches the start of
+ * `IF a THEN COMMIT` and of `again: LOOP COMMIT`.
+ */
+const COMPOUND = String.raw`(${LABEL})?(IF|ELSE|ELSEIF|CASE|WHEN|BEGIN|LOOP|WHILE|REPEAT|FOR|DECLARE|SET\s+STATEMENT)\b`;
+/** Matches `CALL pay()` and `IF a THEN COMMIT`, but not `SHOW CREATE TABLE t`. */
+const MAY_RUN_COMMIT = String.raw`^((${COMPOUND}).*)?\b(${ENDING}|${DOUBTFUL})\b`;
+/** Matches `autocommit` and `'' =`. The splitter blanks a quoted name, so any may be this variable. */
 const AUTOCOMMIT = String.raw`\bautocommit\b|''\s*:?=`;
-const MAY_COMMIT = new RegExp(
-  String.raw`^((${COMPOUND}).*)?\b(${ENDING}|${DOUBTFUL})\b|^(SET\b|${COMPOUND}).*(${AUTOCOMMIT})`,
-  "is",
-);
-/** A text without any of these words can't commit, wherever its strings and comments are. */
+/** Turning autocommit on commits. Matches `SET @a = 1, autocommit = 1`, but not `DO @@autocommit`. */
+const MAY_SET_AUTOCOMMIT = String.raw`^(SET\b|${COMPOUND}).*(${AUTOCOMMIT})`;
+/** A statement that is sent, but may hide a commit, such as `call pay()` or `set autocommit = 1`. */
+const MAY_COMMIT = new RegExp(`${MAY_RUN_COMMIT}|${MAY_SET_AUTOCOMMIT}`, "is");
+/**
+ * A text without any of these words can't commit, wherever its strings and comments are. Matches
+ * `SELECT 'commit'`, and `50000COMMIT` in an executable comment, but not `SELECT last_commit`.
+ */
 const TELLING_WORD =
   /(?<![a-z_])(BEGIN|START|COMMIT|ROLLBACK|CREATE|DROP|ALTER|RENAME|TRUNCATE|LOCK|GRANT|REVOKE|ANALYZE|CHECK|OPTIMIZE|REPAIR|FLUSH|CACHE|LOAD|CALL|EXECUTE|RESET|INSTALL|UNINSTALL|BACKUP|PASSWORD|ROLE|AUTOCOMMIT)\b/i;
 
-/** Two dashes only begin a comment before a space or a control character. Brackets quote in MSSQL mode. */
-const OPENERS = /[;'"`[]|(?:#|--(?![!-~\u0080-\uffff]))[^\n]*|\/\*(?:M?!(?:\d{5,6})?)?|\*\/(?!\*)/g;
-const EXECUTABLE_COMMENT = /\/\*M?!(?:\d{5,6})?/g;
+/** A text that may change the mode. Matches `SET SQL_MODE = 'ANSI_QUOTES'`. */
+const MENTIONS_SQL_MODE = /sql_mode/i;
+/** A statement that may be the one to change it. Matches `IF a THEN SET b = 1`, but not `DO @offset`. */
+const CONTAINS_SET = /\bSET\b/i;
+
+// Strings and comments
+
+/** Matches the `;` and the `'` in `DO 1; DO 'a'`. Brackets quote in MSSQL mode. */
+const SEMICOLON_OR_QUOTE = /[;'"`[]/;
+/**
+ * Two dashes only begin a comment before a space or a control character. Matches `# note` and `-- note` up to
+ * the end of the line, but nothing in `1--1`.
+ */
+const LINE_COMMENT = /(?:#|--(?![!-~\u0080-\uffff]))[^\n]*/;
+/** Matches `/*`, and the whole opener of an executable comment, such as `/*!50700`. */
+const COMMENT_START = /\/\*(?:M?!(?:\d{5,6})?)?/;
+// Matches the `*/` in `/*! DO 1 */`, but not in `2*/* note`, where a comment follows a multiplication.
+const EXECUTABLE_COMMENT_END = /\*\/(?!\*)/;
+/** All that the splitter stops at. Matches the `;` and the `# note` in `DO 1; # note`. */
+const OPENERS = new RegExp(
+  [SEMICOLON_OR_QUOTE, LINE_COMMENT, COMMENT_START, EXECUTABLE_COMMENT_END]
+    .map(({ source }) => source)
+    .join("|"),
+  "g",
+);
+/** Opens a comment whose content a server may run. Matches `/*!`, `/*!50700` and MariaDB's `/*M!100500`. */
+const EXECUTABLE_COMMENT_START = /\/\*M?!(?:\d{5,6})?/g;
 
 /** @internal */
 export function readMysqlSql(text: string): Sql {
-  const openers = new Set(text.match(EXECUTABLE_COMMENT));
+  const openers = new Set(text.match(EXECUTABLE_COMMENT_START));
   // All servers read the comments of an ordinary dump alike, and each further reading blocks the event loop.
   const servers = [...openers].some(dependsOnServer) ? SERVERS : [ANY_SERVER];
   const statements = servers.flatMap((server) => statementsIn(text, server, "default"));
@@ -88,10 +137,10 @@ function mayCommit(text: string, { statements, openers, servers }: Reading): boo
 
   // A list may also change the mode for its own later statements.
   const otherModes = modesThatDiffer(text);
-  const mayMixModes = otherModes.length > 0 && /sql_mode/i.test(text);
+  const mayMixModes = otherModes.length > 0 && MENTIONS_SQL_MODE.test(text);
   const isDoubtful = (statement: string): boolean =>
     !PLAIN_STATEMENT.test(statement) &&
-    (MAY_COMMIT.test(statement) || (mayMixModes && /\bSET\b/i.test(statement)));
+    (MAY_COMMIT.test(statement) || (mayMixModes && CONTAINS_SET.test(statement)));
 
   if (statements.some(isDoubtful)) return true;
   return otherModes.some((mode) =>
