@@ -46,6 +46,7 @@ const PATTERNS = {
   mutants: /^test\/mutants\/mutants\./,
   "each-request": /^test\/simulation\/properties\/each-request\./,
   properties: /^test\/simulation\/properties\//,
+  availability: /^test\/simulation\/availability\//,
   traffic: /^test\/simulation\/traffic\./,
   simulation: /^test\/(simulation|unit)\//,
   "first-use": /^test\/package\/projects\/(install|readme|demo)\./,

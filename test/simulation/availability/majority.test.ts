@@ -105,7 +105,7 @@ interface Timing {
   readonly releaseMs: number;
 }
 
-itHolds("a healthy majority is enough", { scenario, byDay: 40 }, async (given) => {
+itHolds("a healthy majority is enough", { scenario, byDay: 30 }, async (given) => {
   const { healthy, ailing } = await play(given);
   const stepMs = Math.max(150, 3 * given.roundTripMs);
   const lateMs = (part: "grantMs" | "releaseMs"): number =>

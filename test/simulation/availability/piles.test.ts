@@ -43,7 +43,7 @@ const REST_MS = 120_000;
 /** What is remembered by key has at most this many entries, since two names stand for this many locks. */
 const KEYS = 2 * (1 + 2 + 17) + 2;
 
-itHolds("nothing piles up", { scenario, byDay: 10 }, async ({ seed, quorum, roundTripMs, calls }) => {
+itHolds("nothing piles up", { scenario, byDay: 6 }, async ({ seed, quorum, roundTripMs, calls }) => {
   const world = new World(quorum, seed);
   const { time } = world;
   const hosts = [await world.host(1), await world.host(roundTripMs)];

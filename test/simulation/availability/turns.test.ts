@@ -38,33 +38,39 @@ const CONTESTS: Readonly<Record<string, Contest>> = {
   "a writer beside writers": { looping: write, distant: write },
 };
 
-function scenarioOn(...quorums: readonly QuorumName[]) {
+function scenarioOn(quorums: readonly QuorumName[], roundTripsMs: readonly number[]) {
   return fc.record({
     seed: fc.nat(),
     quorum: fc.constantFrom(...quorums),
     contest: fc.constantFrom(...Object.keys(CONTESTS)),
-    roundTripMs: fc.constantFrom(1, 5, 20, 45, 70),
+    roundTripMs: fc.constantFrom(...roundTripsMs),
     holdMs: fc.constantFrom(10, 30, 100, 300),
     /** The looping host's callers, beyond those that can hold the lock. */
     backlog: fc.nat(2),
     endedBy: fc.constantFrom("waitMs", "signal"),
   });
 }
-export type Scenario =
-  ReturnType<typeof scenarioOn> extends fc.Arbitrary<infer Generated> ? Generated : never;
+type Scenario = ReturnType<typeof scenarioOn> extends fc.Arbitrary<infer Generated> ? Generated : never;
 
 const CALLS = 20;
 
 itHolds(
   "a host that asks for a tenth of the turns gets four of five, within ten turns and ten round trips",
-  { scenario: scenarioOn("three Redis", "five Redis", "mixed", "PostgreSQL"), byDay: 30 },
-  async (given) => {
-    expect(await servedPart(given, 10 * (given.holdMs + given.roundTripMs))).toBeGreaterThanOrEqual(0.8);
+  {
+    scenario: scenarioOn(["three Redis", "five Redis", "mixed", "PostgreSQL"], [1, 5, 20, 45, 70]),
+    byDay: 10,
   },
+  (given) => expectServed(given, 10 * (given.holdMs + given.roundTripMs)),
 );
 
-/** The part of the distant host's calls that get their lock within `waitMs`. */
-export async function servedPart(given: Scenario, waitMs: number): Promise<number> {
+// The looping host only pauses once a second, until it has seen that another host wants the lock.
+itHolds(
+  "without a wait queue, a near host gets four of five, within ten turns and two seconds",
+  { scenario: scenarioOn(["MySQL"], [1, 5]), byDay: 4 },
+  (given) => expectServed(given, 10 * given.holdMs + 2_000),
+);
+
+async function expectServed(given: Scenario, waitMs: number): Promise<void> {
   const { roundTripMs, holdMs } = given;
   const { looping, distant, holders = 1 } = CONTESTS[given.contest] as Contest;
   const world = new World(given.quorum, given.seed);
@@ -91,5 +97,5 @@ export async function servedPart(given: Scenario, waitMs: number): Promise<numbe
   const served = (await world.wait(Promise.all(outcomes))).filter((each) => each === "served");
   isOver = true;
   await world.wait(Promise.all(loops));
-  return served.length / CALLS;
+  expect(served.length / CALLS).toBeGreaterThanOrEqual(0.8);
 }

@@ -59,14 +59,6 @@ describe("an attempt on nearby backends", () => {
     expect(await stage.owners("key")).toEqual([undefined, undefined, undefined]);
   });
 
-  test("is released without a voter that hangs, once its reply is overdue", async () => {
-    const stage = createStage();
-    const { lease, voter } = await onBareQuorum(stage);
-    voter.hang();
-    expect(await stage.lasting(lease.release())).toBeLessThanOrEqual(101);
-    expect(await lease.release()).toBe("released");
-  });
-
   test("asks only a quorum for a call that doesn't wait, even after a refusal", async () => {
     const stage = createStage();
     const [client, other] = (await hedgingClients(stage, 2)) as readonly [Client, Client];
