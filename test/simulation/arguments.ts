@@ -9,8 +9,10 @@ export class UsageError extends Error {
   override readonly name: string = "UsageError";
 }
 
+const NAME_WIDTH = Math.max(...Object.keys(PROFILES).map((name) => name.length));
+
 const listed = (names: readonly ProfileName[]): string =>
-  names.map((name) => `  ${name.padEnd(11)} ${PROFILES[name].what}`).join("\n");
+  names.map((name) => `  ${name.padEnd(NAME_WIDTH)} ${PROFILES[name].what}`).join("\n");
 
 export const HELP = `npm run sim -- [options]
 

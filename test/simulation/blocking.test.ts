@@ -9,7 +9,7 @@ import { runWorld } from "./world.js";
 test("a holder that blocks its event loop past its lease loses the lock, and its token fences it", async () => {
   let fencedWrites = 0;
   for (let seed = 1; seed <= 5; seed++) {
-    const plan = drawPlan(seed, "blocking");
+    const plan = drawPlan(seed, "blocked-event-loop");
     const faults = plan.faults.filter(({ kind }) => kind === "block");
     const { history } = await drive(runWorld({ ...plan, faults }, undefined));
 

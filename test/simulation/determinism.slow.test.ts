@@ -30,12 +30,12 @@ describe("a seed", () => {
   }
 
   test("gives a different world than another seed", async () => {
-    expect(await trace(4, "ordinary")).not.toEqual(await trace(3, "ordinary"));
+    expect(await trace(4, "ordinary-faults")).not.toEqual(await trace(3, "ordinary-faults"));
   });
 
   test("gives the same world without tracing", async () => {
     for (let seed = 1; seed <= 3; seed++) {
-      const plan = drawPlan(seed, "ordinary");
+      const plan = drawPlan(seed, "ordinary-faults");
       const { figures } = await judge(plan, { trace: () => undefined });
       expect((await judge(plan)).figures).toEqual(figures);
     }

@@ -45,11 +45,11 @@ function describeWorlds({ firstSeed, inside, outside }: Worlds): void {
         expect(worlds).toBe(inside);
         // A world in which nothing happens would pass too.
         expect(events / worlds).toBeGreaterThan(150);
-        expect(faults / worlds).toBeGreaterThan(name === "late" ? 2 : 5);
+        expect(faults / worlds).toBeGreaterThan(name === "server-clocks-set-back" ? 2 : 5);
         // The first moments of a deployment are over before many leases are won.
         const isAboutTheStart = "fromTheStart" in PROFILES[name];
         // Backends that keep losing their data are in quarantine most of the time.
-        const minLeases = name === "decided" ? 0.1 : isAboutTheStart ? 0.05 : 1;
+        const minLeases = name === "data-loss-after-read" ? 0.1 : isAboutTheStart ? 0.05 : 1;
         expect(leases / worlds).toBeGreaterThan(minLeases);
       },
       LIMIT_MS,
@@ -66,7 +66,7 @@ function describeWorlds({ firstSeed, inside, outside }: Worlds): void {
     );
 
     test("is violated where its assumption is broken, which shows that these worlds do break it", async () => {
-      const { excused } = await run("expiry", { firstSeed, seeds: outside });
+      const { excused } = await run("early-expiry", { firstSeed, seeds: outside });
       expect(excused["exclusion"]).toBeGreaterThan(outside / 10);
     });
   });

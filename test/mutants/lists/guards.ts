@@ -31,7 +31,7 @@ export const GUARD_BUGS: readonly Bug[] = [
   {
     name: "the guard lets every write pass",
     edits: [edit(MEMORY, "if (highest !== undefined && token < highest)", "if (false)")],
-    caughtBy: bySimulation("delays", ["stale writes"], { worlds: 100, isAlone: true }),
+    caughtBy: bySimulation("long-delays", ["stale writes"], { worlds: 100, isAlone: true }),
   },
   {
     name: "memoryGuard: an ended lease passes",

@@ -34,12 +34,12 @@ export const LEASE_BUGS: readonly Bug[] = [
         '{ kind: "extended" }',
       ),
     ],
-    caughtBy: bySimulation("unattended", ["duration"], { worlds: 300 }),
+    caughtBy: bySimulation("detached-data-loss", ["duration"], { worlds: 300 }),
   },
   {
     name: "a detached lease can still release its lock",
     edits: [edit(HELD_LEASE, 'this.#releasing ??= Promise.resolve("not-owner");', "")],
-    caughtBy: bySimulation("detached", ["duration"], { worlds: 300 }),
+    caughtBy: bySimulation("detached-double-release", ["duration"], { worlds: 300 }),
   },
   {
     name: "a detached lock is released without an owner check",
@@ -50,17 +50,17 @@ export const LEASE_BUGS: readonly Bug[] = [
         "for (const each of context.endpoints) each.send({ kind: 'write', send: (session) => session.forceRelease(detached.key), onAnswer() {} });\nconst lock = new ReplicatedLock(",
       ),
     ],
-    caughtBy: bySimulation("detached", ["exclusion"], { worlds: 300 }),
+    caughtBy: bySimulation("detached-double-release", ["exclusion"], { worlds: 300 }),
   },
   {
     name: "a long lock is not confirmed",
     edits: [edit(LONG_TTL, "lease.renewal.confirmation = isCovered ? undefined : leftMs;", "")],
-    caughtBy: bySimulation("lasting", ["duration"], { worlds: 100 }),
+    caughtBy: bySimulation("long-locks-full-ttl", ["duration"], { worlds: 100 }),
   },
   {
     name: "a confirmation asks for the whole TTL",
     edits: [edit(LONG_TTL, "isCovered ? undefined : leftMs", "isCovered ? undefined : () => lease.ttlMs")],
-    caughtBy: bySimulation("lasting", ["duration"], { worlds: 100 }),
+    caughtBy: bySimulation("long-locks-full-ttl", ["duration"], { worlds: 100 }),
   },
   {
     name: "heal after expiry",
@@ -69,17 +69,17 @@ export const LEASE_BUGS: readonly Bug[] = [
       WATCH_ASLEEP,
       edit(HELD_LEASE, "if (this.life.remainingMs(now) === 0)", "if (false)"),
     ],
-    caughtBy: bySimulation("delays", ["resurrection", "exclusion"], { worlds: 300 }),
+    caughtBy: bySimulation("long-delays", ["resurrection", "exclusion"], { worlds: 300 }),
   },
   {
     name: "an extension counts after the lease has expired",
     edits: [NO_EXPIRED_VERDICT, WATCH_ASLEEP],
-    caughtBy: bySimulation("delays", ["resurrection"]),
+    caughtBy: bySimulation("long-delays", ["resurrection"]),
   },
   {
     name: "a loss is noticed by requests only",
     edits: [WATCH_ASLEEP],
-    caughtBy: bySimulation("clocks", ["loss signal"], { worlds: 50, isAlone: true }),
+    caughtBy: bySimulation("client-clock-jumps", ["loss signal"], { worlds: 50, isAlone: true }),
   },
   {
     name: "renewal continues after its lease has ended",
@@ -91,7 +91,7 @@ export const LEASE_BUGS: readonly Bug[] = [
       ),
       edit(RENEWER, "this.leases.clear();", "return;"),
     ],
-    caughtBy: bySimulation("clocks", ["leaks"], { worlds: 50 }),
+    caughtBy: bySimulation("client-clock-jumps", ["leaks"], { worlds: 50 }),
   },
   {
     name: "the third of three overlapping extensions doesn't wait for the second",

@@ -27,17 +27,17 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
   {
     name: "servers that have just restarted count as new",
     edits: [edit(STAMP, "isInit || durable.length > 0", "true")],
-    caughtBy: bySimulation("rebooted", ["exclusion"]),
+    caughtBy: bySimulation("empty-restarts", ["exclusion"]),
   },
   {
     name: "no quarantine",
     edits: [edit(METADATA, "nowMs + quarantineMs : 0", "0 : 0")],
-    caughtBy: bySimulation("memory", ["exclusion"], { worlds: 100 }),
+    caughtBy: bySimulation("data-loss-under-leases", ["exclusion"], { worlds: 100 }),
   },
   {
     name: "a restarted server votes before a lock has been copied",
     edits: [edit(METADATA, "nowMs + quarantineMs : 0", "nowMs + 20 : 0")],
-    caughtBy: bySimulation("uncopied", ["exclusion"], { worlds: 200 }),
+    caughtBy: bySimulation("failure-before-copy", ["exclusion"], { worlds: 200 }),
   },
   {
     name: "a switchover ends a quarantine",
@@ -47,7 +47,7 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
   {
     name: "half a quarantine",
     edits: [edit(METADATA, "nowMs + quarantineMs : 0", "nowMs + quarantineMs / 2 : 0")],
-    caughtBy: bySimulation("memory", ["exclusion"], { isAlone: true }),
+    caughtBy: bySimulation("data-loss-under-leases", ["exclusion"], { isAlone: true }),
   },
   {
     name: "a quarantine that never ends",
@@ -58,17 +58,17 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
         "metadata.quarantinedUntil === 0 ? 0 : Math.max(1, metadata.quarantinedUntil - nowMs)",
       ),
     ],
-    caughtBy: bySimulation("ordinary", ["liveness"], { worlds: 50, isAlone: true }),
+    caughtBy: bySimulation("ordinary-faults", ["liveness"], { worlds: 50, isAlone: true }),
   },
   {
     name: "a stamp applies to any incarnation",
     edits: [edit(METADATA, "current.incarnation !== incarnation", "false")],
-    caughtBy: bySimulation("proxied", ["exclusion"], { worlds: 5_000 }),
+    caughtBy: bySimulation("setup-behind-proxies", ["exclusion"], { worlds: 5_000 }),
   },
   {
     name: "a backend with another stamp votes",
     edits: [edit(METADATA, "stamp.isRetired || !isSameList(stamp, list) ||", "")],
-    caughtBy: bySimulation("moving", ["exclusion"]),
+    caughtBy: bySimulation("changing-servers", ["exclusion"]),
   },
   {
     name: "without the rule that a server only votes for clients with its stamp",

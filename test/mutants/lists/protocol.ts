@@ -68,7 +68,7 @@ export const PROTOCOL_BUGS: readonly Bug[] = [
         "(trustedTtlMs(ttlMs, bounds) - bounds.earlyByMs)",
       ),
     ],
-    caughtBy: bySimulation("bounds", ["exclusion"]),
+    caughtBy: bySimulation("clocks-at-bounds", ["exclusion"]),
   },
   {
     name: "validity ignores how early a lock may expire",
@@ -79,22 +79,22 @@ export const PROTOCOL_BUGS: readonly Bug[] = [
         "(trustedTtlMs(ttlMs, bounds) * (1 - rho)) / (1 + rho)",
       ),
     ],
-    caughtBy: bySimulation("kinds", ["exclusion"], { worlds: 2_000 }),
+    caughtBy: bySimulation("mixed-stores", ["exclusion"], { worlds: 2_000 }),
   },
   {
     name: "a lease trusts the whole TTL of a long lock",
     edits: [edit(VALIDITY, "return Math.min(ttlMs, maxValidityMs);", "return ttlMs;")],
-    caughtBy: bySimulation("stranded", ["exclusion"], { worlds: 100 }),
+    caughtBy: bySimulation("long-locks-cut-off", ["exclusion"], { worlds: 100 }),
   },
   {
     name: "an attempt asks for the full TTL",
     edits: [edit(ATTEMPT, "trustedTtlMs(options.ttlMs, clockBounds)", "options.ttlMs")],
-    caughtBy: bySimulation("detached", ["leaks"], { worlds: 300 }),
+    caughtBy: bySimulation("detached-double-release", ["leaks"], { worlds: 300 }),
   },
   {
     name: "the owner of a long lock doesn't state its TTL",
     edits: [edit(LOCK_RECORD, " + longTtlMsOf(lock.owner);", ";")],
-    caughtBy: bySimulation("lasting", ["duration"], { worlds: 100 }),
+    caughtBy: bySimulation("long-locks-full-ttl", ["duration"], { worlds: 100 }),
   },
   {
     name: "an extension exceeds the TTL that the owner states",
@@ -105,12 +105,12 @@ export const PROTOCOL_BUGS: readonly Bug[] = [
         "return Infinity;",
       ),
     ],
-    caughtBy: bySimulation("lasting", ["duration"], { worlds: 300, isAlone: true }),
+    caughtBy: bySimulation("long-locks-full-ttl", ["duration"], { worlds: 300, isAlone: true }),
   },
   {
     name: "a counter's retention counts from the write",
     edits: [edit(LOCK_RECORD, ", lock?.expiresAt ?? 0);", ");")],
-    caughtBy: bySimulation("retained", ["tokens"], { worlds: 100 }),
+    caughtBy: bySimulation("long-locks-past-retention", ["tokens"], { worlds: 100 }),
   },
   {
     name: "validity counted from the reply",
@@ -122,7 +122,7 @@ export const PROTOCOL_BUGS: readonly Bug[] = [
       ),
       NO_INVARIANTS,
     ],
-    caughtBy: bySimulation("bounds", ["exclusion"]),
+    caughtBy: bySimulation("clocks-at-bounds", ["exclusion"]),
   },
   {
     name: "a minority decides",
@@ -130,12 +130,12 @@ export const PROTOCOL_BUGS: readonly Bug[] = [
       edit(QUORUM, "return Math.floor(n / 2) + 1;", "return Math.max(1, Math.floor(n / 2));"),
       NO_INVARIANTS,
     ],
-    caughtBy: bySimulation("clocks", ["exclusion", "tokens"], { worlds: 100 }),
+    caughtBy: bySimulation("client-clock-jumps", ["exclusion", "tokens"], { worlds: 100 }),
   },
   {
     name: "no raise",
     edits: [edit(TALLY, "stateAfter(votes[i] as Vote, token)", '"known"')],
-    caughtBy: bySimulation("clocks", ["tokens"], { worlds: 500 }),
+    caughtBy: bySimulation("client-clock-jumps", ["tokens"], { worlds: 500 }),
   },
   {
     name: "raise unconditional",
@@ -146,7 +146,7 @@ export const PROTOCOL_BUGS: readonly Bug[] = [
         "lock !== undefined && (lock.owner === owner || fence !== undefined)",
       ),
     ],
-    caughtBy: bySimulation("expiry", ["tokens"], { worlds: 2_000 }),
+    caughtBy: bySimulation("early-expiry", ["tokens"], { worlds: 2_000 }),
   },
   {
     name: "a raise applies to any grant of its owner",
@@ -157,7 +157,7 @@ export const PROTOCOL_BUGS: readonly Bug[] = [
         "lock?.owner === owner",
       ),
     ],
-    caughtBy: bySimulation("ties", ["tokens"], { worlds: 4_000 }),
+    caughtBy: bySimulation("tied-counters", ["tokens"], { worlds: 4_000 }),
   },
   {
     name: "a late grant above the token counts",
@@ -165,7 +165,7 @@ export const PROTOCOL_BUGS: readonly Bug[] = [
       edit(TALLY, 'vote.fence < token ? "behind" : "ahead"', 'vote.fence < token ? "behind" : "known"'),
       NO_INVARIANTS,
     ],
-    caughtBy: bySimulation("ties", ["tokens"], { worlds: 500 }),
+    caughtBy: bySimulation("tied-counters", ["tokens"], { worlds: 500 }),
   },
   {
     name: "a refused raise is tried again with another grant",
@@ -188,7 +188,7 @@ export const PROTOCOL_BUGS: readonly Bug[] = [
       if (vote === "refused")`,
       ),
     ],
-    caughtBy: bySimulation("ties", ["tokens"]),
+    caughtBy: bySimulation("tied-counters", ["tokens"]),
   },
   {
     name: "release without owner check",
@@ -199,12 +199,12 @@ export const PROTOCOL_BUGS: readonly Bug[] = [
         'if (lock === undefined) return { answer: "not-owner", next: undefined };\n    // One more than usual',
       ),
     ],
-    caughtBy: bySimulation("clocks", ["exclusion"], { worlds: 200 }),
+    caughtBy: bySimulation("client-clock-jumps", ["exclusion"], { worlds: 200 }),
   },
   {
     name: "a remembered version fits the record after a forced release",
     edits: [REMEMBERED_VERSION_ALWAYS_FITS],
-    caughtBy: bySimulation("stale", ["exclusion"], { worlds: 200 }),
+    caughtBy: bySimulation("late-releases", ["exclusion"], { worlds: 200 }),
   },
   {
     name: "a remembered version is used without a check once the lock has expired",
@@ -221,12 +221,12 @@ export const PROTOCOL_BUGS: readonly Bug[] = [
           fresh.now.atLeastMs < context.now.atMostMs ? seen : fresh))`,
       ),
     ],
-    caughtBy: bySimulation("stale", ["exclusion"], { worlds: 200 }),
+    caughtBy: bySimulation("late-releases", ["exclusion"], { worlds: 200 }),
   },
   {
     name: "a batch that partly conflicts counts as written",
     edits: [edit("src/core/store/counted-batch", "written === versions.length", "written > 0")],
-    caughtBy: bySimulation("batched", ["exclusion"], { worlds: 200 }),
+    caughtBy: bySimulation("conflicting-batches", ["exclusion"], { worlds: 200 }),
   },
   {
     name: "a write that its batch has skipped counts as written",
@@ -237,7 +237,7 @@ export const PROTOCOL_BUGS: readonly Bug[] = [
         'each.resolve(results.length > 0 ? "written" : undefined);',
       ),
     ],
-    caughtBy: bySimulation("batched", ["exclusion"], { worlds: 200 }),
+    caughtBy: bySimulation("conflicting-batches", ["exclusion"], { worlds: 200 }),
   },
   {
     name: "a batch of writes ignores a data loss since its reads",
@@ -248,7 +248,7 @@ export const PROTOCOL_BUGS: readonly Bug[] = [
         "...first.condition, requester, underMetadata: false",
       ),
     ],
-    caughtBy: bySimulation("batches wiped", ["exclusion"], { worlds: 400 }),
+    caughtBy: bySimulation("data-loss-in-batches", ["exclusion"], { worlds: 400 }),
   },
   {
     name: "the same owner on retry",
@@ -259,24 +259,24 @@ export const PROTOCOL_BUGS: readonly Bug[] = [
         "const owner = ((system.owners ??= {})[key] ??= system.newOwner()) +",
       ),
     ],
-    caughtBy: bySimulation("clocks", ["exclusion", "tokens"], { worlds: 300 }),
+    caughtBy: bySimulation("client-clock-jumps", ["exclusion", "tokens"], { worlds: 300 }),
   },
   {
     name: "heal of a forced release",
     edits: [edit("src/core/protocol/extension", "return now >= confirmation.expiresBy;", "return true;")],
-    caughtBy: bySimulation("force", ["resurrection"], { worlds: 200, isAlone: true }),
+    caughtBy: bySimulation("forced-releases", ["resurrection"], { worlds: 200, isAlone: true }),
   },
   {
     name: "a write is not conditional on the metadata record",
     edits: [edit(MEMORY, "underMetadata && metadata?.version !== seen.metadata?.version", "false")],
-    caughtBy: bySimulation("decided", ["exclusion"]),
+    caughtBy: bySimulation("data-loss-after-read", ["exclusion"]),
   },
   {
     name: "the fast path acts under any metadata record",
     edits: [
       edit(MEMORY, "return metadata?.value === text && isRecordOf(incarnation, text);", "return true;"),
     ],
-    caughtBy: bySimulation("memory", ["exclusion"]),
+    caughtBy: bySimulation("data-loss-under-leases", ["exclusion"]),
   },
   {
     name: "heal on a quarantined backend",
@@ -287,7 +287,7 @@ export const PROTOCOL_BUGS: readonly Bug[] = [
         "request.quarantined && !mayRecreate",
       ),
     ],
-    caughtBy: bySimulation("repairing", ["exclusion"], { worlds: 5_000 }),
+    caughtBy: bySimulation("data-loss-split-votes", ["exclusion"], { worlds: 5_000 }),
   },
   {
     name: "answers of two extension rounds added up",
@@ -304,7 +304,7 @@ export const PROTOCOL_BUGS: readonly Bug[] = [
         "round.before = request.lock.answers; request.lock.answers = round.answers; for (const endpoint of endpoints) round.ask(endpoint);",
       ),
     ],
-    caughtBy: bySimulation("keeping", ["exclusion", "resurrection"], { worlds: 500 }),
+    caughtBy: bySimulation("partitioned-holders", ["exclusion", "resurrection"], { worlds: 500 }),
   },
   {
     name: "a late copy gets no release",
@@ -316,12 +316,12 @@ export const PROTOCOL_BUGS: readonly Bug[] = [
       ),
       HIDDEN_COPIES_STAY,
     ],
-    caughtBy: bySimulation("deferred", ["leaks"], { worlds: 200 }),
+    caughtBy: bySimulation("copy-during-release", ["leaks"], { worlds: 200 }),
   },
   {
     name: "a quarantine without the two skews",
     edits: [edit(VALIDITY, " + 2 * bounds.clockSkewMs", "")],
-    caughtBy: bySimulation("skew", ["tokens"], { worlds: 2_000 }),
+    caughtBy: bySimulation("data-loss-clock-skew", ["tokens"], { worlds: 2_000 }),
   },
   {
     name: "the wall clock as the clock of leases",
@@ -339,7 +339,7 @@ export const PROTOCOL_BUGS: readonly Bug[] = [
       edit(SYSTEM, "wallOffsetMs += ms;", "wallOffsetMs += ms; jumps.push({ atMs: kernel.nowMs, ms });"),
       edit(SYSTEM, "const owners:", "const jumps = []; const owners:"),
     ],
-    caughtBy: bySimulation("clocks", ["exclusion", "loss signal"], { worlds: 200 }),
+    caughtBy: bySimulation("client-clock-jumps", ["exclusion", "loss signal"], { worlds: 200 }),
   },
   {
     name: "a suspend is not noticed",
@@ -354,7 +354,7 @@ export const PROTOCOL_BUGS: readonly Bug[] = [
       edit(SYSTEM, "sleptMs += ms;", "sleptMs += ms; naps.push({ fromMs, ms });"),
       edit(SYSTEM, "const owners:", "const naps = []; const owners:"),
     ],
-    caughtBy: bySimulation("clocks", ["exclusion"], { worlds: 300 }),
+    caughtBy: bySimulation("client-clock-jumps", ["exclusion"], { worlds: 300 }),
   },
   {
     name: "the token of one backend",
@@ -363,7 +363,7 @@ export const PROTOCOL_BUGS: readonly Bug[] = [
       edit(TALLY, "token = higherFence(token, vote.fence);", "token = vote.fence;"),
       edit(TALLY, "stateAfter(votes[i] as Vote, token)", '(votes[i].fence === token ? "known" : "behind")'),
     ],
-    caughtBy: bySimulation("clocks", ["tokens"], { worlds: 500 }),
+    caughtBy: bySimulation("client-clock-jumps", ["tokens"], { worlds: 500 }),
   },
   {
     name: "a straggler is not released",
@@ -371,17 +371,17 @@ export const PROTOCOL_BUGS: readonly Bug[] = [
       edit(REPLICATED_LOCK, "copy.writes === 0) continue;", "copy.confirmation === undefined) continue;"),
       NO_SECOND_RELEASE,
     ],
-    caughtBy: bySimulation("graceful", ["leaks"], { worlds: 100, isAlone: true }),
+    caughtBy: bySimulation("releases-under-faults", ["leaks"], { worlds: 100, isAlone: true }),
   },
   {
     name: "a grant that arrives after its release leaks",
     edits: [NO_SECOND_RELEASE],
-    caughtBy: bySimulation("reordered", ["leaks"], { worlds: 100 }),
+    caughtBy: bySimulation("reordered-releases", ["leaks"], { worlds: 100 }),
   },
   {
     name: "a write without effect hides the lock of another write",
     edits: [edit(REPLICATED_LOCK, "copy.writes--;", "copy.writes = 0;")],
-    caughtBy: bySimulation("graceful", ["leaks"], { worlds: 3_000 }),
+    caughtBy: bySimulation("releases-under-faults", ["leaks"], { worlds: 3_000 }),
   },
   {
     name: "proposals reused on retry, at backends without a clock of their own",
@@ -393,17 +393,17 @@ export const PROTOCOL_BUGS: readonly Bug[] = [
       ),
       ...NO_CLAMP,
     ],
-    caughtBy: bySimulation("order", ["tokens"], { worlds: 500 }),
+    caughtBy: bySimulation("data-loss-token-order", ["tokens"], { worlds: 500 }),
   },
   {
     name: "no proposals",
     edits: [edit(ATTEMPT, "proposal: system.propose(),", "proposal: 0n,"), ...NO_CLAMP],
-    caughtBy: bySimulation("order", ["tokens"], { worlds: 500 }),
+    caughtBy: bySimulation("data-loss-token-order", ["tokens"], { worlds: 500 }),
   },
   {
     name: "proposals are not clamped",
     edits: NO_CLAMP,
-    caughtBy: bySimulation("wild", ["tokens"], { worlds: 500, isAlone: true }),
+    caughtBy: bySimulation("data-loss-clock-jumps", ["tokens"], { worlds: 500, isAlone: true }),
   },
   {
     name: "the metadata of a failover and back is missing in the metadata record",
@@ -419,19 +419,19 @@ export const PROTOCOL_BUGS: readonly Bug[] = [
   {
     name: "an expiry shrinks",
     edits: [edit(LOCK_RECORD, "request.ttlMs > 0 && expiresAt > lock.expiresAt", "request.ttlMs > 0")],
-    caughtBy: bySimulation("keeping", ["exclusion"], { worlds: 500 }),
+    caughtBy: bySimulation("partitioned-holders", ["exclusion"], { worlds: 500 }),
   },
   {
     name: "a waiter leaves its listener on the caller's signal",
     edits: [
       edit("src/core/locker/time/interruption", 'signal.removeEventListener("abort", interrupt);', ";"),
     ],
-    caughtBy: bySimulation("clocks", ["leaks"], { worlds: 50 }),
+    caughtBy: bySimulation("client-clock-jumps", ["leaks"], { worlds: 50 }),
   },
   {
     name: "one refusal makes a key count as held, without a quorum of replies",
     edits: [edit(TALLY, 'states.includes("held") && hasQuorum(tally, hasVoted)', 'states.includes("held")')],
-    caughtBy: bySimulation("ordinary", ["refusals"], { isAlone: true }),
+    caughtBy: bySimulation("ordinary-faults", ["refusals"], { isAlone: true }),
   },
   {
     name: "a request that is resent over a new connection is released only once",
@@ -445,7 +445,7 @@ export const PROTOCOL_BUGS: readonly Bug[] = [
       ),
       edit(REPLICATED_LOCK, 'copy.writes === 1 && copy.release === "sent"', 'copy.release === "sent"'),
     ],
-    caughtBy: bySimulation("deferred", ["leaks"]),
+    caughtBy: bySimulation("copy-during-release", ["leaks"]),
   },
   {
     name: "backends that were asked later get no release",
@@ -457,7 +457,7 @@ export const PROTOCOL_BUGS: readonly Bug[] = [
       ),
       HIDDEN_COPIES_STAY,
     ],
-    caughtBy: bySimulation("deferred", ["leaks"], { worlds: 100 }),
+    caughtBy: bySimulation("copy-during-release", ["leaks"], { worlds: 100 }),
   },
   {
     name: "deferred backends that an extension locked get no release",
@@ -465,12 +465,12 @@ export const PROTOCOL_BUGS: readonly Bug[] = [
       edit(REPLICATED_LOCK, "copy.writes++;", 'copy.writes++; copy.isHidden ??= plan.kind === "extend";'),
       HIDDEN_COPIES_STAY,
     ],
-    caughtBy: bySimulation("deferred", ["leaks"], { worlds: 100 }),
+    caughtBy: bySimulation("copy-during-release", ["leaks"], { worlds: 100 }),
   },
   {
     name: "a lock lasts for as long as the clock of its backend was ahead",
     edits: [edit(LOCK_RECORD, "context.maxLockMs ?? Infinity", "Infinity")],
-    caughtBy: bySimulation("late", ["liveness"], { worlds: 200 }),
+    caughtBy: bySimulation("server-clocks-set-back", ["liveness"], { worlds: 200 }),
   },
   {
     name: "without the rule that an acquire that was never answered is released again later",

@@ -14,7 +14,7 @@ export const RECIPE_BUGS: readonly Bug[] = [
   {
     name: "a call resolves without its full TTL",
     edits: [edit(FULL_TTL, 'outcomes.get(lease)?.kind !== "extended" || lease.remainingMs === 0', "false")],
-    caughtBy: bySimulation("detached", ["duration"], { worlds: 300 }),
+    caughtBy: bySimulation("detached-double-release", ["duration"], { worlds: 300 }),
   },
   {
     name: "a failed extension to the full TTL counts",
@@ -22,32 +22,32 @@ export const RECIPE_BUGS: readonly Bug[] = [
       edit(FULL_TTL, 'outcomes.get(lease)?.kind !== "extended"', "!outcomes.has(lease)"),
       edit(FULL_TTL, 'if (outcome.kind === "extended") return;', "return;"),
     ],
-    caughtBy: bySimulation("detached", ["duration"], { worlds: 300 }),
+    caughtBy: bySimulation("detached-double-release", ["duration"], { worlds: 300 }),
   },
   {
     name: "a call for several keys keeps what it won although one is refused",
     edits: [edit(ALL_OR_NONE, "this.leases.get(key)?.release()", "undefined")],
-    caughtBy: bySimulation("orders", ["calls", "leaks"], { worlds: 100 }),
+    caughtBy: bySimulation("several-keys-any-order", ["calls", "leaks"], { worlds: 100 }),
   },
   {
     name: "a key that is lost while the call waits for others is not noticed",
     edits: [edit(ALL_OR_NONE, "(held.leases.get(each)?.remainingMs ?? 0) === 0", "!held.leases.has(each)")],
-    caughtBy: bySimulation("several", ["calls"]),
+    caughtBy: bySimulation("several-keys", ["calls"]),
   },
   {
     name: "nested calls in one job do not exclude each other",
     edits: [edit(SCOPE, "let hasTurn = await", "let hasTurn = true || await")],
-    caughtBy: bySimulation("orders", ["calls"], { worlds: 100, isAlone: true }),
+    caughtBy: bySimulation("several-keys-any-order", ["calls"], { worlds: 100, isAlone: true }),
   },
   {
     name: "a job releases its lock while a nested call is still running",
     edits: [edit(SCOPE, "--this.#users === 0 ?", "(--this.#users, true) ?")],
-    caughtBy: bySimulation("orders", ["calls", "exclusion"], { worlds: 100 }),
+    caughtBy: bySimulation("several-keys-any-order", ["calls", "exclusion"], { worlds: 100 }),
   },
   {
     name: "a finished call lends the locks of an enclosing call",
     edits: [edit(SCOPE, "return this.#users > 0 && (", "return (")],
-    caughtBy: bySimulation("orders", ["calls", "exclusion"], { worlds: 500 }),
+    caughtBy: bySimulation("several-keys-any-order", ["calls", "exclusion"], { worlds: 500 }),
   },
   {
     name: "a writer skips one slot",
@@ -58,7 +58,7 @@ export const RECIPE_BUGS: readonly Bug[] = [
         "const { system } = call.engine; slots = { ...slots, keys: slots.keys.slice(1) };",
       ),
     ],
-    caughtBy: bySimulation("turning", ["sharing"], { worlds: 100, isAlone: true }),
+    caughtBy: bySimulation("read-write-progress", ["sharing"], { worlds: 100, isAlone: true }),
   },
   {
     name: "writers wait for slots without a gate",
@@ -67,7 +67,7 @@ export const RECIPE_BUGS: readonly Bug[] = [
       edit(WRITER, "await held.need(plain, call);", ""),
       edit(WRITER, "takeSlots(call, slots, held)", "held.need(slots.keys, call)"),
     ],
-    caughtBy: bySimulation("turning", ["sharing"], { worlds: 100 }),
+    caughtBy: bySimulation("read-write-progress", ["sharing"], { worlds: 100 }),
   },
   {
     name: "a hold stays although its callback has never started",

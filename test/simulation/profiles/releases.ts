@@ -1,0 +1,87 @@
+/** Releases that are late, reordered or forced by an operator. */
+import { INSIDE, NO_LOSSES, only, QUICK, SMALL, UNFINISHED, without } from "./common.js";
+import type { Profile } from "./profile.js";
+
+export const RELEASES = {
+  "releases-under-faults": {
+    ...INSIDE,
+    ...QUICK,
+    what: "long leases are released; no lock may leak",
+    // A release seldom overtakes its acquire unless every backend is asked at once. "copy-during-release" is
+    // the hedged variant.
+    fanOut: "all",
+    inOrder: true,
+    ttlMs: [5_000, 10_000],
+    ending: "graceful",
+    durationMs: 580,
+    paceMs: 27,
+    keys: 8,
+    n: 3,
+    faults: {
+      ...NO_LOSSES,
+      ...without(["lossy", "duplicate", "half-open", "replace", "close", "down"]),
+      late: 3,
+      refuse: 4,
+    },
+  },
+  "reordered-releases": {
+    ...INSIDE,
+    ...QUICK,
+    what: "long leases released over connections that reorder messages; no lock may leak",
+    inOrder: false,
+    ttlMs: [5_000, 10_000],
+    ending: "graceful",
+    // No delay is long enough to drop a connection, because a client can't release a grant that it never
+    // hears of.
+    durationMs: 560,
+    paceMs: 25.8,
+    keys: 8,
+    n: 3,
+    faults: only({ delay: 8, stall: 1 }),
+  },
+  "late-releases": {
+    ...UNFINISHED,
+    ...SMALL,
+    what: "holders release without reading, after their lock has expired or an operator has deleted it",
+    calls: false,
+    plain: 0,
+    stamped: 1,
+    ttlMs: [100, 200],
+    steps: [1, 2, 4, 8],
+    stepMs: 15,
+    extends: 0,
+    maxHopMs: 2,
+    retryDelayMs: [2, 10],
+    refusedIdleMs: 5,
+    durationMs: 500,
+    paceMs: 25,
+    faults: only({ "force release": 4, pause: 4, delay: 1, duplicate: 1 }),
+  },
+  "forced-releases": {
+    ...INSIDE,
+    ...QUICK,
+    what: "an operator deletes locks under their holders",
+    durationMs: 560,
+    paceMs: 25.8,
+    keys: 5,
+    n: 3,
+    faults: { ...NO_LOSSES, "force release": 3 },
+    kept: 1,
+  },
+  "forced-release-races": {
+    ...UNFINISHED,
+    ...SMALL,
+    what: "an operator deletes a lock again and again while it is extended and requests come twice",
+    stamped: 1,
+    kept: 0.6,
+    extends: 0.9,
+    steps: [4, 8],
+    stepMs: 10,
+    usedUp: 0.5,
+    ttlMs: [100, 200],
+    maxHopMs: 5,
+    durationMs: 400,
+    paceMs: 13,
+    faults: only({ "force release": 5, duplicate: 9, pause: 5, delay: 3, "cut replies": 1 }),
+  },
+} as const satisfies Readonly<Record<string, Profile>>;
