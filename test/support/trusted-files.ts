@@ -106,7 +106,7 @@ export const FEATURES: readonly { readonly name: string; readonly files: Files; 
   },
   {
     name: "node-redis",
-    files: { "backends/redis": "node-redis" },
+    files: { "backends/redis": "node-redis node-redis-internals" },
     duty: "Connect to the server and database of your client, and never send a command late or twice.",
   },
   {

@@ -4,8 +4,9 @@
  * its token invalid.
  */
 import { messageOf } from "../../core/errors/errors.js";
-import { optionsOf, type EtcdLike, type GrpcCall } from "./client.js";
+import type { EtcdLike, GrpcCall } from "./client.js";
 import { isTokenOld } from "./faults.js";
+import { optionsOf } from "./internals.js";
 
 /** etcd3 only recognizes this text after "etcdserver: ". */
 const INVALID_TOKEN = "invalid auth token";

@@ -3,7 +3,9 @@ import * as http from "node:http";
 import * as https from "node:https";
 import { text } from "node:stream/consumers";
 import { fieldOf } from "../shared/field-of.js";
-import { hostsOf, nodeOf, usesTls, type EtcdLike } from "./client.js";
+import type { EtcdLike } from "./client.js";
+import { optionsOf } from "./internals.js";
+import { hostsOf, nodeOf, usesTls } from "./settings.js";
 
 /** Half of what the whole health check may take. */
 const TIMEOUT_MS = 1_000;
@@ -25,11 +27,11 @@ export async function readQuotaBytes(client: EtcdLike): Promise<number | undefin
 }
 
 function tlsOptionsOf(client: EtcdLike): object {
-  const credential = (name: string): unknown => fieldOf(client, "options", "credentials", name);
+  const { credentials, grpcOptions } = optionsOf(client);
   return {
-    ca: credential("rootCertificate"),
-    cert: credential("certChain"),
-    key: credential("privateKey"),
-    servername: fieldOf(client, "options", "grpcOptions", "grpc.ssl_target_name_override"),
+    ca: fieldOf(credentials, "rootCertificate"),
+    cert: fieldOf(credentials, "certChain"),
+    key: fieldOf(credentials, "privateKey"),
+    servername: fieldOf(grpcOptions, "grpc.ssl_target_name_override"),
   };
 }

@@ -4,8 +4,8 @@ import { addressOf } from "../../core/store/address.js";
 import type { Backend } from "../../core/store/backend.js";
 import { DURABLE_BY_WALL_CLOCK } from "../shared/capabilities.js";
 import { readOptions } from "../shared/read-options.js";
-import { checkClient, FAILOVER_MS, nameOf, serverOf, type MongodbLike } from "./client.js";
-import { checkWritableOptions } from "./connection.js";
+import { FAILOVER_MS, nameOf, serverOf, type MongodbLike } from "./client.js";
+import { checkClient, checkWritableOptions } from "./internals.js";
 import type { MongodbBackendOptions } from "./options.js";
 import { MongodbStore } from "./store.js";
 

@@ -5,8 +5,8 @@
 import { isIP, type Socket } from "node:net";
 import type { ConnectionOptions } from "node:tls";
 import { reaches, type Sockets } from "../connection/sockets.js";
-import { fieldOf } from "../shared/field-of.js";
 import type { OwnClient } from "./client.js";
+import { cancelKeyOf, startsTlsDirectly, streamOf } from "./internals.js";
 
 /** The codes with which a connection's first message begins. */
 const CANCEL_REQUEST = 80_877_102;
@@ -26,21 +26,22 @@ export async function cancelStatement(
   sockets: Sockets,
 ): Promise<void> {
   const socket = await connect(unconnected, sockets);
-  socket.resume().write(messageOf(CANCEL_REQUEST, busy.processID ?? 0, busy.secretKey ?? 0));
+  const { processID, secretKey } = cancelKeyOf(busy);
+  socket.resume().write(messageOf(CANCEL_REQUEST, processID ?? 0, secretKey ?? 0));
   // The server answers by closing the connection.
   await new Promise((resolve) => socket.once("close", resolve));
 }
 
 /** Uses TLS if the client does. A proxy may route by the TLS name, and the request carries a secret. */
 async function connect(client: OwnClient, sockets: Sockets): Promise<Socket> {
-  const { host, port, ssl, connection } = client;
-  const { stream } = connection;
+  const { host, port, ssl } = client;
+  const stream = streamOf(client);
   if (host.startsWith("/")) stream.connect(`${host}/.s.PGSQL.${port}`);
   else stream.connect(port, host);
   await reaches(stream, "connect");
   if (!ssl) return stream;
 
-  const isDirect = fieldOf(client, "connectionParameters", "sslnegotiation") === "direct";
+  const isDirect = startsTlsDirectly(client);
   if (!isDirect) {
     stream.write(messageOf(SSL_REQUEST));
     // If the server has declined, the handshake fails.

@@ -1192,7 +1192,7 @@ export const ADAPTER_BUGS: readonly Bug[] = [
     // Raising `retries` alone would resend nothing, since the encoder has replaced that client's `perform`.
     edits: [
       edit(
-        "src/backends/memcached/client",
+        "src/backends/memcached/internals",
         "perform.call(client,",
         "perform.call(new Client([server], { retries: 2 }),",
       ),

@@ -6,8 +6,8 @@ import { createServer } from "node:net";
 import { Client } from "memjs";
 import { afterEach, expect, vi } from "vitest";
 import { memcached } from "../../../../src/backends/memcached.js";
-import type { MemjsClient } from "../../../../src/backends/memcached/client.js";
 import { Connection } from "../../../../src/backends/memcached/connection.js";
+import type { MemjsClient } from "../../../../src/backends/memcached/internals.js";
 import { STATUS } from "../../../../src/backends/memcached/protocol.js";
 import {
   acquire,

@@ -3,7 +3,9 @@ import { readFileSync } from "node:fs";
 import { expect } from "vitest";
 import { Sockets } from "../../../../src/backends/connection/sockets.js";
 import { cancelStatement } from "../../../../src/backends/postgres/cancel.js";
-import { serverOf, type OwnClient } from "../../../../src/backends/postgres/client.js";
+import type { OwnClient } from "../../../../src/backends/postgres/client.js";
+import { cancelKeyOf } from "../../../../src/backends/postgres/internals.js";
+import { serverOf } from "../../../../src/backends/postgres/server.js";
 import { eventually } from "../../../support/kit.js";
 import { certificate, requirePostgresTls } from "../../../support/servers/certificates.js";
 import { describeWithServer } from "../../../support/servers/needs.js";
@@ -48,7 +50,7 @@ await describeWithServer("postgres", "a cancel request", () => {
       await cancelStatement(busy, server.make({}, sockets), sockets);
       expect(await outcome).toMatchObject({ code: QUERY_CANCELED });
       const secret = Buffer.alloc(4);
-      secret.writeInt32BE(busy.secretKey ?? 0);
+      secret.writeInt32BE(cancelKeyOf(busy).secretKey ?? 0);
       expect(proxy.sent().includes(secret)).toBe(!usesTls);
     },
   );
