@@ -1,7 +1,6 @@
 /**
- * Sends the statements of one connection, and prepares those that it sends often. On MySQL 8.4, that made a
- * lone lock 5 to 20% faster. Not every server or proxy allows it, so the statement's text is always the
- * fallback.
+ * Sends the statements of one connection, and prepares those that it sends often. Not every server or proxy
+ * allows that, so the statement's text is always the fallback.
  */
 import { serverCodeOf } from "../shared/sql-faults.js";
 import type { OwnConnection } from "./client.js";
@@ -14,7 +13,10 @@ export interface Statement {
   readonly mayPrepare?: boolean;
 }
 
-/** Preparing takes a round trip, which a process that only takes a few locks would never win back. */
+/**
+ * Prepared statements make a single lock 5 to 20% faster on MySQL 8.4. But preparing takes a round trip,
+ * which a process that only takes a few locks would never win back.
+ */
 export const PREPARE_AFTER_USES = 100;
 /**
  * The statement wasn't executed: the server doesn't know the command or the statement, as behind a proxy that
