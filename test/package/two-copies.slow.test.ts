@@ -51,12 +51,12 @@ const MADE = [
 
 test("every error publishes its own constructor, and composes a whole message", () => {
   const declarations = readFileSync(
-    new URL("../../dist/lib/commonjs/core/errors/errors.d.ts", import.meta.url),
+    new URL("../../dist/lib/commonjs/parts/errors.d.ts", import.meta.url),
     "utf8",
   );
   for (const { name, message } of MADE) {
     // Without one, TypeScript would offer the base class's, which takes other arguments.
-    expect(new RegExp(`^export declare class ${name} .*?^}`, "ms").exec(declarations)?.[0]).toContain(
+    expect(new RegExp(`^declare class ${name} .*?^}`, "ms").exec(declarations)?.[0]).toContain(
       "constructor(",
     );
     expect(message).not.toMatch(/undefined|NaN|\[object|: $/);
