@@ -1,7 +1,7 @@
 /** The part of `Locker` that builds other primitives from exclusive locks. */
 import type { LeaderFunction, LeaderOptions } from "../recipes/leader.js";
-import type { ReadWriteLock } from "../recipes/read-write.js";
-import type { Semaphore, SemaphoreOptions } from "../recipes/semaphore.js";
+import type { ReadWriteLock } from "../recipes/read-write/read-write.js";
+import type { Semaphore, SemaphoreOptions } from "../recipes/semaphore/semaphore.js";
 
 /**
  * Semaphores, leader election and read/write locks. `docs/locking/which-lock.md` compares their costs and

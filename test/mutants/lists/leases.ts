@@ -133,7 +133,7 @@ export const LEASE_BUGS: readonly Bug[] = [
   {
     name: "close takes a call whose hold is being written for finished",
     edits: [edit(QUORUM_LOCKER, "|| this.#context.heldLeases.areUsedByCalls", "")],
-    caughtBy: byTest("test/unit/core/recipes/min-hold.test.ts", "close gives back a hold"),
+    caughtBy: byTest("test/unit/core/recipes/min-hold/min-hold.test.ts", "close gives back a hold"),
   },
   {
     name: "a long lock is detached although too few durable backends have it",

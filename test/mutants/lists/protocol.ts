@@ -542,7 +542,7 @@ export const PROTOCOL_BUGS: readonly Bug[] = [
   {
     name: "shortening without owner check",
     edits: [edit(LOCK_RECORD, "lock === undefined || lock.owner !== owner", "lock === undefined")],
-    caughtBy: byTest("test/unit/core/recipes/min-hold.test.ts", "doesn't shorten its successor's"),
+    caughtBy: byTest("test/unit/core/recipes/min-hold/min-hold.test.ts", "doesn't shorten its successor's"),
   },
   {
     name: "a counter that is ahead of the clock isn't kept for longer",

@@ -1,14 +1,14 @@
 /** Bugs in what builds on plain locks: several keys, nested calls, writers, leaders and minimum holds. */
 import { byProperty, bySimulation, byTest, edit, type Bug } from "../bug.js";
 
-const FULL_TTL = "src/core/recipes/full-ttl";
-const ALL_OR_NONE = "src/core/recipes/all-or-none";
-const SCOPE = "src/core/recipes/scope";
-const WRITER = "src/core/recipes/writer";
-const MIN_HOLD = "src/core/recipes/min-hold";
+const FULL_TTL = "src/core/plain/full-ttl";
+const ALL_OR_NONE = "src/core/plain/all-or-none";
+const SCOPE = "src/core/plain/scope";
+const WRITER = "src/core/recipes/read-write/writer";
+const MIN_HOLD = "src/core/recipes/min-hold/min-hold";
 
-const MIN_HOLD_TEST = "test/unit/core/recipes/min-hold.test.ts";
-const ALL_OR_NONE_TEST = "test/unit/core/recipes/all-or-none.test.ts";
+const MIN_HOLD_TEST = "test/unit/core/recipes/min-hold/min-hold.test.ts";
+const ALL_OR_NONE_TEST = "test/unit/core/plain/all-or-none.test.ts";
 
 export const RECIPE_BUGS: readonly Bug[] = [
   {
@@ -97,7 +97,7 @@ export const RECIPE_BUGS: readonly Bug[] = [
   {
     name: "a writer's token isn't stored under its plain key",
     edits: [edit(WRITER, "withFullTtl(call, take, plain)", "withFullTtl(call, take)")],
-    caughtBy: byTest("test/unit/core/recipes/writer.test.ts", "tokens increase across both kinds"),
+    caughtBy: byTest("test/unit/core/recipes/read-write/writer.test.ts", "tokens increase across both kinds"),
   },
   {
     name: "a stopping leader releases the lock before its function returns",
@@ -116,7 +116,7 @@ export const RECIPE_BUGS: readonly Bug[] = [
   },
   {
     name: "a semaphore has one permit too many",
-    edits: [edit("src/core/recipes/semaphore", '"permit", count)', '"permit", count + 1)')],
+    edits: [edit("src/core/recipes/semaphore/semaphore", '"permit", count)', '"permit", count + 1)')],
     caughtBy: byProperty("a lock has one holder", "test/simulation/properties/recipes.test.ts"),
   },
   {

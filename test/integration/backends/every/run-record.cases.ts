@@ -4,8 +4,8 @@ import { internalsOf } from "../../../../src/core/locker/internals.js";
 import { resolveAcquire } from "../../../../src/core/options/calls.js";
 import { recordKeyOf } from "../../../../src/core/protocol/job-state.js";
 import { runIdOf } from "../../../../src/core/protocol/owner.js";
-import { findFailedRun } from "../../../../src/core/recipes/failed-run.js";
-import { RecordedRun } from "../../../../src/core/recipes/recorded-run.js";
+import { findFailedRun } from "../../../../src/operator/cli/run/failed-run.js";
+import { RecordedRun } from "../../../../src/operator/cli/run/recorded-run.js";
 import { waitUntil } from "../../../support/servers/wait-until.js";
 import type { RecipeCase } from "./recipe-case.js";
 

@@ -1,7 +1,7 @@
 /** Every kind of lock keeps to its call's one deadline (`locker/wait/wait.ts`). */
 import { describe, expect, test } from "vitest";
 import type { Locker, QuorumLockError } from "../../../../src/index.js";
-import { SLOTS } from "../../../../src/core/recipes/read-write.js";
+import { SLOTS } from "../../../../src/core/recipes/read-write/read-write.js";
 import { MAX_GRACE_MS, MIN_GRACE_MS, TRY_MS } from "../../../../src/core/tuning/constants.js";
 import { createStage, startedClient, type Client, type Stage } from "../locker/stage.js";
 

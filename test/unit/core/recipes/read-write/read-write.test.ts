@@ -1,7 +1,7 @@
 import { AsyncResource } from "node:async_hooks";
 import { describe, expect, test } from "vitest";
-import type { LockHeldError, ReadWriteLock, WriteLease } from "../../../../src/index.js";
-import { createStage, startedClient, type Client, type Stage } from "../locker/stage.js";
+import type { LockHeldError, ReadWriteLock, WriteLease } from "../../../../../src/index.js";
+import { createStage, startedClient, type Client, type Stage } from "../../locker/stage.js";
 
 interface Participant extends Client {
   readonly lock: ReadWriteLock;

@@ -6,9 +6,9 @@
  * the rest of it, and a release only shortens the lock to that rest. `protocol/min-hold.ts` has the rules by
  * which a minimum hold survives a data loss.
  */
-import { NoQuorumError } from "../errors/errors.js";
-import { formatMs } from "../errors/format.js";
-import { CHECK_SLOWNESS } from "../errors/remedies.js";
+import { NoQuorumError } from "../../errors/errors.js";
+import { formatMs } from "../../errors/format.js";
+import { CHECK_SLOWNESS } from "../../errors/remedies.js";
 import {
   adoptTtl,
   confirmEverywhere,
@@ -21,12 +21,12 @@ import {
   type ExtensionOutcome,
   type HeldLease,
   type RunUnderOptions,
-} from "../locker/engine.js";
-import type { ResolvedAcquire } from "../options/calls.js";
-import { isTooLate, type MinHold } from "../protocol/min-hold.js";
-import { after, elapsedMs, instant, type Instant } from "../protocol/time.js";
-import { takeKeys } from "./acquire-keys.js";
-import { extensionsOfMinHolds } from "./full-ttl.js";
+} from "../../locker/engine.js";
+import type { ResolvedAcquire } from "../../options/calls.js";
+import { isTooLate, type MinHold } from "../../protocol/min-hold.js";
+import { after, elapsedMs, instant, type Instant } from "../../protocol/time.js";
+import { takeKeys } from "../../plain/acquire-keys.js";
+import { extensionsOfMinHolds } from "../../plain/full-ttl.js";
 
 /** One try of the call. Resolves to the key's one lease. */
 type Take = (call: Call) => Promise<readonly HeldLease[]>;

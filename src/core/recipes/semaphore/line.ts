@@ -18,10 +18,10 @@ import {
   type Call,
   type HeldLease,
   type SeenKey,
-} from "../locker/engine.js";
-import { elapsedMs, instant, type Instant } from "../protocol/time.js";
-import { outsideCaller } from "../runtime/async-context.js";
-import { SLOWEST_POLL_MS } from "../tuning/backoff.js";
+} from "../../locker/engine.js";
+import { elapsedMs, instant, type Instant } from "../../protocol/time.js";
+import { outsideCaller } from "../../runtime/async-context.js";
+import { SLOWEST_POLL_MS } from "../../tuning/backoff.js";
 import type { Group, Seen } from "./group.js";
 
 /** The shortest time between polls, unless two round trips take longer, as they do on a busy host. */

@@ -13,11 +13,11 @@
  * The callers of a locker share their reads and tries. So a burst of any size costs a few reads, and one try
  * for each permit.
  */
-import { LockHeldError } from "../errors/errors.js";
-import { grantedAt, isLock, mayPass, sleep, TICK_MS, type Call, type HeldLease } from "../locker/engine.js";
-import { labelOf, processOf } from "../protocol/owner.js";
-import { outsideCaller } from "../runtime/async-context.js";
-import { withFullTtl } from "./full-ttl.js";
+import { LockHeldError } from "../../errors/errors.js";
+import { grantedAt, isLock, mayPass, sleep, TICK_MS, type Call, type HeldLease } from "../../locker/engine.js";
+import { labelOf, processOf } from "../../protocol/owner.js";
+import { outsideCaller } from "../../runtime/async-context.js";
+import { withFullTtl } from "../../plain/full-ttl.js";
 import { sharing, type Group, type Seen } from "./group.js";
 import { Line } from "./line.js";
 

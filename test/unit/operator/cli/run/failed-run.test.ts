@@ -1,8 +1,8 @@
 /** What a host learns of the run that holds its key, and how long that takes. */
 import { describe, expect, test } from "vitest";
-import { internalsOf } from "../../../../src/core/locker/internals.js";
-import { findFailedRun } from "../../../../src/core/recipes/failed-run.js";
-import { createStage, startedClient } from "../locker/stage.js";
+import { internalsOf } from "../../../../../src/core/locker/internals.js";
+import { findFailedRun } from "../../../../../src/operator/cli/run/failed-run.js";
+import { createStage, startedClient } from "../../../core/locker/stage.js";
 import { recordKeyOn, RUN_OPTIONS, runOn, sessionOn, startedRun } from "./started-run.js";
 
 describe.each([

@@ -8,12 +8,12 @@
  * Only the holder of the gate may hold some slots while it waits for the rest. Otherwise two writers could
  * get half of the slots each, and deadlock. The gate also tells readers that a writer is waiting.
  */
-import { LockHeldError } from "../errors/errors.js";
-import { linkSignals, mayPass, type Call, type HeldLease } from "../locker/engine.js";
-import { writerSuffix } from "../protocol/owner.js";
-import { allOrNone, type TakenLocks } from "./all-or-none.js";
-import { withFullTtl } from "./full-ttl.js";
-import { forGate, type Group } from "./group.js";
+import { LockHeldError } from "../../errors/errors.js";
+import { linkSignals, mayPass, type Call, type HeldLease } from "../../locker/engine.js";
+import { writerSuffix } from "../../protocol/owner.js";
+import { allOrNone, type TakenLocks } from "../../plain/all-or-none.js";
+import { withFullTtl } from "../../plain/full-ttl.js";
+import { forGate, type Group } from "../semaphore/group.js";
 
 /**
  * How long a writer first keeps the plain lock without its slots. It doubles with each attempt, or a writer

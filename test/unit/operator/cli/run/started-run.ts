@@ -1,14 +1,14 @@
 /** A run of `quorum-lock run --min-hold` on the key "k", and a second host that finds that key held. */
-import { internalsOf } from "../../../../src/core/locker/internals.js";
-import { resolveAcquire } from "../../../../src/core/options/calls.js";
-import { resolveOptions } from "../../../../src/core/options/locker.js";
-import { runIdOf } from "../../../../src/core/protocol/owner.js";
-import { findFailedRun } from "../../../../src/core/recipes/failed-run.js";
-import { RecordedRun } from "../../../../src/core/recipes/recorded-run.js";
-import { openSession } from "../../../../src/core/session/session.js";
-import type { Backend, BackendSession } from "../../../../src/core/store/backend.js";
-import type { Locker } from "../../../../src/index.js";
-import { createStage, startedClient, type Stage } from "../locker/stage.js";
+import { internalsOf } from "../../../../../src/core/locker/internals.js";
+import { resolveAcquire } from "../../../../../src/core/options/calls.js";
+import { resolveOptions } from "../../../../../src/core/options/locker.js";
+import { runIdOf } from "../../../../../src/core/protocol/owner.js";
+import { findFailedRun } from "../../../../../src/operator/cli/run/failed-run.js";
+import { RecordedRun } from "../../../../../src/operator/cli/run/recorded-run.js";
+import { openSession } from "../../../../../src/core/session/session.js";
+import type { Backend, BackendSession } from "../../../../../src/core/store/backend.js";
+import type { Locker } from "../../../../../src/index.js";
+import { createStage, startedClient, type Stage } from "../../../core/locker/stage.js";
 
 export const RUN_OPTIONS = { ttlMs: 5_000, maxValidityMs: 30_000 };
 

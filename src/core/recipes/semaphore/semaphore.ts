@@ -1,5 +1,5 @@
 /** A semaphore, built from one exclusive lock per permit. */
-import { optionNames, rejectUnknownOptions, checkInteger } from "../errors/validate.js";
+import { optionNames, rejectUnknownOptions, checkInteger } from "../../errors/validate.js";
 import {
   LeaseView,
   runUnder,
@@ -7,7 +7,7 @@ import {
   type Engine,
   type HeldLease,
   type Lease,
-} from "../locker/engine.js";
+} from "../../locker/engine.js";
 import {
   resolveAcquire,
   resolveCallback,
@@ -16,11 +16,11 @@ import {
   type CallbackOptions,
   type ResolvedAcquire,
   type ResolvedCallback,
-} from "../options/calls.js";
-import { LIMITS } from "../options/limits.js";
-import { skipUnlessEnclosed } from "./enclosing-run.js";
+} from "../../options/calls.js";
+import { LIMITS } from "../../options/limits.js";
+import { skipUnlessEnclosed } from "../../plain/enclosing-run.js";
 import { Group, permitKey } from "./group.js";
-import { callbackMethods, checkName, skipIfRefused } from "./methods.js";
+import { callbackMethods, checkName, skipIfRefused } from "../../plain/methods.js";
 import { takeAny } from "./take-any.js";
 
 /** Options for `locker.semaphore`. */

@@ -3,10 +3,10 @@
  * one of them (`take-any.ts`), and a writer has all (`writer.ts`). A read/write lock has one more lock, the
  * gate, which keeps its readers and writers in order.
  */
-import { AbortedError, LockHeldError } from "../errors/errors.js";
-import { isLock, type Call, type Engine, type SeenKey } from "../locker/engine.js";
-import { isWriter } from "../protocol/owner.js";
-import { trustedTtlMs } from "../protocol/validity.js";
+import { AbortedError, LockHeldError } from "../../errors/errors.js";
+import { isLock, type Call, type Engine, type SeenKey } from "../../locker/engine.js";
+import { isWriter } from "../../protocol/owner.js";
+import { trustedTtlMs } from "../../protocol/validity.js";
 
 type Unit = "permit" | "slot";
 

@@ -10,13 +10,13 @@
  *
  * One reader takes each step on behalf of all that need it.
  */
-import { LockHeldError } from "../errors/errors.js";
-import { isLock, mayPass, type Call } from "../locker/engine.js";
-import { isWriter } from "../protocol/owner.js";
-import { after, instant } from "../protocol/time.js";
-import type { Group } from "./group.js";
-import { Scope } from "./scope.js";
-import { takeAny } from "./take-any.js";
+import { LockHeldError } from "../../errors/errors.js";
+import { isLock, mayPass, type Call } from "../../locker/engine.js";
+import { isWriter } from "../../protocol/owner.js";
+import { after, instant } from "../../protocol/time.js";
+import type { Group } from "../semaphore/group.js";
+import { Scope } from "../../plain/scope.js";
+import { takeAny } from "../semaphore/take-any.js";
 
 /** New readers may join a slot for this long. After that, a read must show that nobody is waiting for it. */
 const ADMIT_MS = 25;

@@ -7,7 +7,7 @@
  * than Kubernetes waits. So a record only proves that its run is alive once its counter has been seen to
  * rise. Only the run can raise it. More time left proves nothing, because etcd restarts TTLs.
  */
-import { NoQuorumError } from "../errors/errors.js";
+import { NoQuorumError } from "../../../core/errors/errors.js";
 import {
   either,
   sleep,
@@ -15,11 +15,11 @@ import {
   within,
   type Engine,
   type BackendLock,
-} from "../locker/engine.js";
-import { isSuccess, recordKeyOf } from "../protocol/job-state.js";
-import { labelOf, processOf, runIdOf } from "../protocol/owner.js";
-import { isEnough } from "../protocol/quorum.js";
-import { after, type Instant } from "../protocol/time.js";
+} from "../../../core/locker/engine.js";
+import { isSuccess, recordKeyOf } from "../../../core/protocol/job-state.js";
+import { labelOf, processOf, runIdOf } from "../../../core/protocol/owner.js";
+import { isEnough } from "../../../core/protocol/quorum.js";
+import { after, type Instant } from "../../../core/protocol/time.js";
 
 const POLL_MS = 500;
 

@@ -1,7 +1,7 @@
 /** The record that tells a failed run from a live or successful one. */
 import { expect, test } from "vitest";
-import { findLocks } from "../../../../src/operator/diagnosis/lock-summary.js";
-import { startedClient, startedStage, type Stage } from "../locker/stage.js";
+import { findLocks } from "../../../../../src/operator/diagnosis/lock-summary.js";
+import { startedClient, startedStage, type Stage } from "../../../core/locker/stage.js";
 import { recordKeyOn, RUN_OPTIONS, startedRun } from "./started-run.js";
 
 test.each(["succeeds", "fails"])("a run that outlives its record in an outage, and then %s", async (end) => {

@@ -7,14 +7,14 @@
  * The record is taken before the minimum hold, is renewed while the command runs, and is kept **after a
  * success**. So a minimum hold that names a run without a record has failed (`failed-run.ts`).
  */
-import { confirmEverywhere, mayPass, within, type Engine, type HeldLease } from "../locker/engine.js";
-import type { ResolvedAcquire } from "../options/calls.js";
-import { recordKeyOf, successTtlMs } from "../protocol/job-state.js";
-import { longTtlMark, runSuffix } from "../protocol/owner.js";
-import { after, elapsedMs, type Instant } from "../protocol/time.js";
-import { trustedTtlMs } from "../protocol/validity.js";
-import { takeKeys } from "./acquire-keys.js";
-import { acquireWithMinHold, type MinHoldLease } from "./min-hold.js";
+import { confirmEverywhere, mayPass, within, type Engine, type HeldLease } from "../../../core/locker/engine.js";
+import type { ResolvedAcquire } from "../../../core/options/calls.js";
+import { recordKeyOf, successTtlMs } from "../../../core/protocol/job-state.js";
+import { longTtlMark, runSuffix } from "../../../core/protocol/owner.js";
+import { after, elapsedMs, type Instant } from "../../../core/protocol/time.js";
+import { trustedTtlMs } from "../../../core/protocol/validity.js";
+import { takeKeys } from "../../../core/plain/acquire-keys.js";
+import { acquireWithMinHold, type MinHoldLease } from "../../../core/recipes/min-hold/min-hold.js";
 
 /** Only runs whose minimum holds overlap need different ids. An owner has little room to spare. */
 const RUN_ID_LENGTH = 12;

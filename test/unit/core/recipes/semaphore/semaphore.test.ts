@@ -7,13 +7,13 @@ import {
   type LockHeldError,
   type PermitLease,
   type Semaphore,
-} from "../../../../src/index.js";
-import { internalsOf } from "../../../../src/core/locker/internals.js";
-import { HeldLeases } from "../../../../src/core/locker/lease/held-leases.js";
-import { Group } from "../../../../src/core/recipes/group.js";
-import { createStage, startedClient, wipe, type Client, type Stage } from "../locker/stage.js";
-import { tryPermitWithDetails, type Refusal } from "../../../support/try-with-details.js";
-import { heldBehind } from "../../../support/held-lease.js";
+} from "../../../../../src/index.js";
+import { internalsOf } from "../../../../../src/core/locker/internals.js";
+import { HeldLeases } from "../../../../../src/core/locker/lease/held-leases.js";
+import { Group } from "../../../../../src/core/recipes/semaphore/group.js";
+import { createStage, startedClient, wipe, type Client, type Stage } from "../../locker/stage.js";
+import { tryPermitWithDetails, type Refusal } from "../../../../support/try-with-details.js";
+import { heldBehind } from "../../../../support/held-lease.js";
 
 interface Endpoint extends Client {
   readonly semaphore: Semaphore;

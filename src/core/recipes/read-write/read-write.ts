@@ -7,8 +7,8 @@ import {
   type LeaseLostError,
   type LockHeldError,
   type LossReason,
-} from "../errors/errors.js";
-import { optionNames } from "../errors/validate.js";
+} from "../../errors/errors.js";
+import { optionNames } from "../../errors/validate.js";
 import {
   JoinedLease,
   runUnder,
@@ -16,18 +16,18 @@ import {
   type Engine,
   type HeldLease,
   type Lease,
-} from "../locker/engine.js";
+} from "../../locker/engine.js";
 import {
   rejectUnknownLockOptions,
   resolveCallback,
   type CallbackOptions,
   type ResolvedCallback,
-} from "../options/calls.js";
-import { skipUnlessEnclosed } from "./enclosing-run.js";
-import { Group, sharing } from "./group.js";
-import { callbackMethods, checkName, skipIfRefused } from "./methods.js";
+} from "../../options/calls.js";
+import { skipUnlessEnclosed } from "../../plain/enclosing-run.js";
+import { Group, sharing } from "../semaphore/group.js";
+import { callbackMethods, checkName, skipIfRefused } from "../../plain/methods.js";
 import { Readers } from "./readers.js";
-import { blocksItself, enclosing, followsPlainLocks, isInsidePlain, lenderOf, Scope } from "./scope.js";
+import { blocksItself, enclosing, followsPlainLocks, isInsidePlain, lenderOf, Scope } from "../../plain/scope.js";
 import { takeAsWriter } from "./writer.js";
 
 /**

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { BackendError } from "../../../../src/core/errors/errors.js";
 import type { FastPath } from "../../../../src/core/store/store.js";
 import type { Backend, Locker } from "../../../../src/index.js";
-import { SLOTS } from "../../../../src/core/recipes/read-write.js";
+import { SLOTS } from "../../../../src/core/recipes/read-write/read-write.js";
 import { createStage, startedClient } from "../locker/stage.js";
 
 const OPTIONS = { ttlMs: 500, waitMs: 3_000 };

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
-import { closedFault } from "../../../../src/core/store/backend-errors.js";
-import type { Backend, Locker } from "../../../../src/index.js";
-import { startedClient, startedStage, wipe, type ClientOptions, type Stage } from "../locker/stage.js";
+import { closedFault } from "../../../../../src/core/store/backend-errors.js";
+import type { Backend, Locker } from "../../../../../src/index.js";
+import { startedClient, startedStage, wipe, type ClientOptions, type Stage } from "../../locker/stage.js";
 
 const DEFAULTS = { ttlMs: 10_000, maxValidityMs: 30_000, fanOut: "auto" } as const;
 const HOUR_MS = 3_600_000;
