@@ -69,7 +69,7 @@ export const CORE: readonly { readonly files: Files; readonly duty: string }[] =
       "core/api": "quorum-locker",
       "core/locker/wait": "call acquire",
       "core/locker": "context locker-engine short-hash",
-      "core/recipes": "acquire-keys",
+      "core/plain": "acquire-keys methods",
     },
     duty: "Connect the parts above, and give each won attempt to one caller.",
   },
@@ -112,9 +112,10 @@ export const FEATURES: readonly { readonly name: string; readonly files: Files; 
   {
     name: "other kinds of lock",
     files: {
+      "core/plain": "*",
       "core/recipes": "*",
       "core/protocol": "min-hold job-state",
-      "core/locker/wait": "local-queue next-step tries wait",
+      "core/locker/wait": "local-queue next-step retries wait",
       "core/locker/lease": "detached-lock long-ttl several-keys",
       "core/runtime": "async-context",
     },

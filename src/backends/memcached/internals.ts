@@ -1,6 +1,7 @@
 /** What the adapter uses of memjs beyond its documented API. See docs/internals/adapters.md. */
 import type { Socket } from "node:net";
 import { changedMemberError, requireMembers } from "../../core/errors/private-members.js";
+import { MAX_TIMER_MS } from "../../core/protocol/time.js";
 import { serverAt, serverAtPath, type ServerNode } from "../../core/store/address.js";
 import { KEEP_ALIVE_MS } from "../connection/sockets.js";
 import { fieldOf } from "../shared/field-of.js";
@@ -50,7 +51,7 @@ export interface OwnServer {
 }
 
 /** The longest that a timer can run. `connection/kept-connection.ts` decides when to give up. */
-const NEVER_S = 2_147_483;
+const NEVER_S: number = Math.floor(MAX_TIMER_MS / 1_000);
 
 /**
  * memjs's default of `conntimeout`, in seconds. It only covers the TCP connection, so it is too short for a

@@ -38,9 +38,10 @@ export function waitForQuarantine(longestMs: number): string {
 /** How long that takes depends on `maxValidityMs`. */
 export const ONE_AT_A_TIME = "one at a time, each once the previous one is ready again";
 
-/** For a server that is running out of space. */
+/** For a server that keeps its own time of day. */
 export const RESTART_FOR_CLOCK: string = `it only reads the time of day when it starts, so restart it once its host's clock is right; restart different backends ${ONE_AT_A_TIME}`;
 
+/** For a server that is running out of space. */
 export const LOWER_RETENTION =
   "each released lock leaves a counter for tokenRetention (one hour by default), so lower that if you lock many different keys";
 
@@ -102,7 +103,7 @@ export const ASSUME_NEW: string = `${DONT_INIT}. On a first installation, init -
 /** For a new client that finds only blank servers, while others are silent. */
 export const START_MISSING: string = `start the missing backends, even if they are empty. If you can't, see ${DOCS}/operating/restarts.md`;
 
-/** Has the less common causes and remedies of a mismatch, and of a refused change of servers. */
+/** The price of turning eviction off. */
 export const FULL_REJECTS_WRITES = "a full server then rejects writes, including your application's";
 
 const MOVE_LOCKS =

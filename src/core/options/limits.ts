@@ -1,4 +1,5 @@
 /** The defaults and limits of all options. */
+import { MAX_TIMER_MS } from "../protocol/time.js";
 import { MAX_KEY_BYTES, MAX_KEYS } from "./keys.js";
 
 export const DEFAULTS = {
@@ -20,8 +21,8 @@ export const LIMITS = {
   maxBackends: 31,
   minTtlMs: 50,
   maxTtlMs: 86_400_000,
-  maxWaitMs: 2_147_483_647,
-  maxTimeoutMs: 2_147_483_647,
+  maxWaitMs: MAX_TIMER_MS as number,
+  maxTimeoutMs: MAX_TIMER_MS as number,
   maxClockSkewMs: 3_600_000,
   maxDriftPpm: 100_000,
   maxTokenRetentionMs: 31_536_000_000,

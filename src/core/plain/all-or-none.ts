@@ -1,4 +1,4 @@
-/** A call that needs several locks: a list of keys (`take-all.ts`), or a writer's (`writer.ts`). */
+/** A call that needs several locks: a list of keys (`take-all.ts`), or a writer's (`recipes/read-write/`). */
 import { NoQuorumError } from "../errors/errors.js";
 import { CHECK_SLOWNESS } from "../errors/remedies.js";
 import type { Call, HeldLease } from "../locker/engine.js";

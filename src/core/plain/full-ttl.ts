@@ -8,10 +8,7 @@
  */
 import { NoQuorumError } from "../errors/errors.js";
 import {
-  adoptTtl,
   anyOf,
-  completeVotes,
-  confirmUntilTtlEnds,
   createInterruption,
   leasesIn,
   sleep,
@@ -23,11 +20,8 @@ import {
 import { after, elapsedMs } from "../protocol/time.js";
 import { retryDelayMs } from "../tuning/backoff.js";
 
-/**
- * The extension that gave a minimum hold its full TTL. `min-hold.ts` goes on to wait for the remaining
- * backends.
- */
-export const extensionsOfMinHolds: WeakMap<HeldLease, ExtensionOutcome> = new WeakMap();
+/** Gets the extension that has given a lease its full TTL. Other backends may still answer it. */
+export type OnFullTtl = (extension: ExtensionOutcome) => void;
 
 const NOT_EXTENDED = {
   nextStep:
@@ -43,6 +37,7 @@ const NOT_EXTENDED = {
 export async function withFullTtl<T extends HeldLease | readonly HeldLease[]>(
   call: Call,
   take: () => Promise<T>,
+  onFullTtl?: OnFullTtl,
 ): Promise<T> {
   const { clockBounds } = call.engine;
   const { ttlMs } = call.options;
@@ -51,22 +46,21 @@ export async function withFullTtl<T extends HeldLease | readonly HeldLease[]>(
   for (let attempts = 1; ; attempts++) {
     const held = await take();
     const leases = leasesIn(held);
-    leases.forEach(confirmUntilTtlEnds);
+    for (const lease of leases) lease.confirmUntilTtlEnds();
     const outcomes = await extendAll(call, leases);
     const failed = leases.find(
       (lease) => outcomes.get(lease)?.kind !== "extended" || lease.remainingMs === 0,
     );
     if (failed === undefined) {
-      for (const lease of leases) adoptTtl(lease, ttlMs);
-      if (call.options.minHold !== undefined)
-        outcomes.forEach((each, lease) => extensionsOfMinHolds.set(lease, each));
+      for (const lease of leases) lease.adoptTtl(ttlMs);
+      for (const outcome of outcomes.values()) onFullTtl?.(outcome);
       return held;
     }
 
     for (const lease of leases) lease.discard();
     call.throwIfInterrupted(failed.key);
-    const votes = completeVotes(failed.context, outcomes.get(failed)?.votes() ?? []);
-    const waitedMs = call.wait.ofCall.waitedMs();
+    const votes = call.engine.completeVotes(outcomes.get(failed)?.votes() ?? []);
+    const waitedMs = call.whole.wait.waitedMs();
     if (!call.isWaiting)
       throw new NoQuorumError({ key: failed.key, votes, attempts, waitedMs }, NOT_EXTENDED);
   }
@@ -74,7 +68,7 @@ export async function withFullTtl<T extends HeldLease | readonly HeldLease[]>(
 
 /** Retries until all leases are extended, one is lost, or the time is up. Resolves to the last outcomes. */
 async function extendAll(
-  { engine, options, wait, interruption }: Call,
+  { engine, options, deadline, interruption }: Call,
   leases: readonly HeldLease[],
 ): Promise<ReadonlyMap<HeldLease, ExtensionOutcome>> {
   const { system, resolved } = engine;
@@ -95,7 +89,7 @@ async function extendAll(
   // An unanswered extension may still be executed, so giving up early risks the very lock that this file
   // prevents.
   const endsAt = after(system.now(), engine.tryMs);
-  const leftMs = (): number => Math.max(wait.deadlineInMs(), elapsedMs(system.now(), endsAt));
+  const leftMs = (): number => Math.max(deadline.inMs(), elapsedMs(system.now(), endsAt));
   await within(system, leftMs, over, Promise.all(leases.map(extend)));
   decided.interrupt();
   return outcomes;

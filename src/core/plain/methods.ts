@@ -1,4 +1,4 @@
-/** What the public methods of the recipes share. */
+/** What the public methods of all kinds of lock share. */
 import { Buffer } from "node:buffer";
 import { InvalidKeyError, InvalidOptionError, LockHeldError } from "../errors/errors.js";
 import { notAFunctionError } from "../errors/validate.js";

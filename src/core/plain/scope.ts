@@ -6,6 +6,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { LockHeldError } from "../errors/errors.js";
 import { formatKey } from "../errors/format.js";
 import {
+  awaitRetry,
   either,
   isInsideCallback,
   LocalQueue,
@@ -120,7 +121,8 @@ export class Scope {
         if (lender !== undefined) await this.#awaitTurn(lender, call.forLock(key));
       const rest = keys.filter((key) => !this.has(key));
       if (rest.length > 0)
-        for (const lease of await acquireKeys(this.#engine, rest, call.options, call.wait)) this.adopt(lease);
+        for (const lease of await acquireKeys(this.#engine, rest, call.options, call.whole))
+          this.adopt(lease);
       // A borrowed lease may have been lost during that wait.
       for (const lease of this.leases.values()) lease.assertHeld();
       return this;
@@ -134,9 +136,8 @@ export class Scope {
     const { engine, key, options, wait } = call;
     const place = (lender.#borrowers ??= new LocalQueue(engine.system)).enter(key);
     this.#cleanups.push(() => place.leave());
-    let hasTurn = await place.turn(wait.leftMs(), either(engine.closing, options.signal));
-    const tries = engine.triesOf(call);
-    while (!hasTurn && this.has(key) && (await tries.awaitNext())) hasTurn = place.isFirst();
+    let hasTurn = await place.turn(call.waitLeftMs(), either(engine.closing, options.signal));
+    while (!hasTurn && this.has(key) && (await awaitRetry(call))) hasTurn = place.isFirst();
     // Suppose the lease was lost, and the sibling is waiting for the key too. Nobody may have it then, so
     // only the servers can tell. `LOCK_HELD` would make a try skip work that nobody does.
     if (hasTurn || !this.has(key)) return;

@@ -36,10 +36,10 @@ export async function takeAll(call: Call, keys: readonly string[]): Promise<read
   const leases = await allOrNone(call, keys, (held) => gather(call.with({ keepAlive: true }), held, inOrder));
 
   // Leases won early have aged while the call waited for the last key, or for its turn to ask.
-  const haveAged = call.wait.lostAttempts > 0 || leases.length > USUAL_LIMIT;
+  const haveAged = call.whole.lostAttempts > 0 || leases.length > USUAL_LIMIT;
   for (const lease of call.options.keepAlive ? [] : leases) {
     if (haveAged) void lease.extendOnce(trustedTtlMs(call.options.ttlMs, clockBounds));
-    lease.renewal.start(0);
+    lease.stopRenewing();
   }
   return leases;
 }
@@ -78,7 +78,7 @@ async function gather(call: Call, held: TakenLocks, keys: readonly string[]): Pr
     const lacking = keys.filter((key) => !held.leases.has(key));
     let busyKey = givesWay ? await findBusyKey(call, lacking, rounds > 0) : undefined;
     if (busyKey === undefined) {
-      const missing = await insist(() => Math.min(patienceMs, wait.leftMs()));
+      const missing = await insist(() => Math.min(patienceMs, call.waitLeftMs()));
       if (missing === undefined) return;
       const { key, error } = missing;
       if (!(error instanceof LockHeldError || (mayPass(error) && call.isWaiting))) throw error;
@@ -88,7 +88,7 @@ async function gather(call: Call, held: TakenLocks, keys: readonly string[]): Pr
 
     held.release();
     // The key's holder may be a rival that is giving way too. If all waits ended now, nobody would run.
-    await held.need([busyKey], yieldMs() > wait.leftMs() ? call.waiting(yieldMs()) : call);
+    await held.need([busyKey], yieldMs() > call.waitLeftMs() ? call.waiting(yieldMs()) : call);
   }
 
   // Suppose two calls want a and b, and each gets one. If both gave up, neither would run. So the one with a
@@ -96,7 +96,7 @@ async function gather(call: Call, held: TakenLocks, keys: readonly string[]): Pr
   let last: Call | undefined;
   const yieldLeftMs = (): number => {
     const { wait: yielding } = (last ??= call.waiting(yieldMs()));
-    // `leftMs` would stop at the end of the grace so far, although that grows while the servers answer.
+    // `waitLeftMs` would stop at the end of the grace so far, although that grows while the servers answer.
     return Math.max(0, yielding.limitMs - yielding.waitedMs());
   };
   const missing = await insist((key) => (key === keys[0] ? 0 : yieldLeftMs()));

@@ -62,7 +62,7 @@ export interface RecordContext {
 }
 
 /** The reply to an operation, and the record to store. `next` is undefined if nothing changes. */
-export interface Step<Answer> {
+export interface Transition<Answer> {
   readonly answer: Answer;
   readonly next: LockRecord | undefined;
   /** Mutual exclusion doesn't depend on `next`, so the reply is valid even if the write fails or is lost. */
@@ -133,7 +133,7 @@ export function acquireKey(
   record: LockRecord | undefined,
   request: Omit<AcquireRequest, "key">,
   context: RecordContext,
-): Step<AcquireAnswer> {
+): Transition<AcquireAnswer> {
   const { owner, ttlMs, proposal, ticket } = request;
   const seen = withoutExpired(record, context.now);
   const { lock, counter, queue } = seen;
@@ -173,7 +173,7 @@ function queued(
   seen: LockRecord,
   ticket: Ticket | undefined,
   { answer, context }: { readonly answer: AcquireAnswer; readonly context: RecordContext },
-): Step<AcquireAnswer> {
+): Transition<AcquireAnswer> {
   if (ticket === undefined) return { answer, next: undefined };
   const queue = withTicket(seen.queue, ticket, context.now);
   return queue === seen.queue
@@ -210,7 +210,7 @@ export function extendKey(
     readonly mayRestoreLocks?: boolean;
   },
   context: RecordContext,
-): Step<"extended" | "recreated" | "not-owner" | "quarantined"> {
+): Transition<"extended" | "recreated" | "not-owner" | "quarantined"> {
   const { owner, fence } = request;
   const { lock, counter: before, queue } = withoutExpired(record, context.now);
   const counter = higherFence(before, request.token);
@@ -247,7 +247,7 @@ export function releaseKey(
   record: LockRecord | undefined,
   { owner, ticket }: { readonly owner: string; readonly ticket?: Ticket | undefined },
   context: RecordContext,
-): Step<"released" | "not-owner"> {
+): Transition<"released" | "not-owner"> {
   const { lock, counter, queue: before } = withoutExpired(record, context.now);
   if (lock?.owner !== owner) return { answer: "not-owner", next: undefined };
 
@@ -266,7 +266,7 @@ export function shortenKey(
   record: LockRecord | undefined,
   { owner, ttlMs }: { readonly owner: string; readonly ttlMs: number },
   context: RecordContext,
-): Step<"released" | "not-owner"> {
+): Transition<"released" | "not-owner"> {
   const { lock, counter, queue } = withoutExpired(record, context.now);
   if (lock === undefined || lock.owner !== owner) return { answer: "not-owner", next: undefined };
 
@@ -284,7 +284,7 @@ export function forceReleaseKey(
   record: LockRecord | undefined,
   context: RecordContext,
   isTarget?: (owner: string) => boolean,
-): Step<boolean> {
+): Transition<boolean> {
   const { lock, counter, queue } = withoutExpired(record, context.now);
   if (lock === undefined || isTarget?.(lock.owner) === false) return { answer: false, next: undefined };
   return { answer: true, next: freed({ counter, queue }, context) };
@@ -297,7 +297,7 @@ export function leaveKey(
   record: LockRecord | undefined,
   id: string,
   context: RecordContext,
-): Step<undefined> {
+): Transition<undefined> {
   const seen = withoutExpired(record, context.now);
   const { lock, queue } = seen;
   const gone = withoutTicket(queue, id);
@@ -313,7 +313,7 @@ export function raiseCounter(
   record: LockRecord | undefined,
   token: bigint,
   context: RecordContext,
-): Step<bigint> {
+): Transition<bigint> {
   const { lock, counter, queue } = withoutExpired(record, context.now);
   const raised = higherFence(counter, token);
   return { answer: raised, next: written({ lock, counter: raised, queue }, context) };

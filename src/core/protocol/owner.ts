@@ -73,7 +73,7 @@ export function runIdOf(owner: string): string | undefined {
 
 /**
  * Marks an {@link ownerSuffix} with the length of a callback's minimum hold. The mark must not be "*":
- * version 0.2.0 reads the id of a record there, and shows a job without a record as finished.
+ * that one stands before the id of a run's record, which readers would then look for in vain.
  */
 export function minHoldSuffix(minHoldMs: number, suffix: string): string {
   return MIN_HOLD_MARK + minHoldMs + suffix;

@@ -5,6 +5,9 @@
  * as FoundationDB does (Zhou et al., 2021).
  */
 
+/** The longest delay of a timer in Node. A longer one fires at once. */
+export const MAX_TIMER_MS = 2_147_483_647;
+
 declare const instantBrand: unique symbol;
 
 /** Milliseconds on the monotonic clock of one process. Meaningless in another process. */

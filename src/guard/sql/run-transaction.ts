@@ -4,6 +4,7 @@
  */
 import { formatMs } from "../../core/errors/format.js";
 import { ReturnedWork } from "../../core/locker/lease/returned-work.js";
+import { MAX_TIMER_MS } from "../../core/protocol/time.js";
 import { realTime } from "../../core/runtime/real-time.js";
 import { inTurn } from "./in-turn.js";
 import { InnerTransaction } from "./inner-transaction.js";
@@ -24,8 +25,6 @@ import type {
 import { TransactionErrors } from "./transaction-errors.js";
 import { TransactionLife, type ServerAnswer } from "./transaction-life.js";
 
-/** The limit of a timer. @internal */
-export const MAX_WAIT_MS: number = 2 ** 31 - 1;
 /** How much longer than a timeout on the server we wait for its effect. @internal */
 export const MARGIN_MS = 5_000;
 
@@ -310,7 +309,7 @@ class Transaction<Tx> implements OuterTransaction {
    */
   #inTime<T>(step: Promise<T>): Promise<T> {
     const { waitMs, idleTimeoutMs } = this.#plan;
-    const limitMs = Math.min(waitMs + idleTimeoutMs + MARGIN_MS, MAX_WAIT_MS);
+    const limitMs = Math.min(waitMs + idleTimeoutMs + MARGIN_MS, MAX_TIMER_MS);
     return new Promise((resolve, reject) => {
       const timer = realTime.setTimeout(() => {
         const error = new NoReplyError(`the database didn't reply within ${formatMs(limitMs)}`);

@@ -7,10 +7,11 @@ import {
   rejectUnknownOptions,
   tableParts,
 } from "../../core/errors/validate.js";
+import { MAX_TIMER_MS } from "../../core/protocol/time.js";
 import { checkLease, checkLeases, type LeaseLike, type MultiLeaseLike } from "../shared/lease.js";
 import { refuseNesting } from "./nesting.js";
 import type { FoundTable } from "./query-result.js";
-import { MARGIN_MS, MAX_WAIT_MS, runTransaction } from "./run-transaction.js";
+import { MARGIN_MS, runTransaction } from "./run-transaction.js";
 import { copyOf, hasRawSql, isPlainStatement, textOf } from "./statement.js";
 import type { Sql } from "./statement-list.js";
 import type { TransactionPool } from "./transaction-connection.js";
@@ -281,7 +282,7 @@ export function readSqlOptions(
   const { table = TABLE, idleTimeoutMs = IDLE_TIMEOUT_MS } = options;
   checkInteger({ call, name: "idleTimeoutMs" }, idleTimeoutMs, { min: 1, max: MAX_IDLE_TIMEOUT_MS });
   const { waitMs = kind === "guard" ? idleTimeoutMs + MARGIN_MS : CHECK_WAIT_MS } = options;
-  checkInteger({ call, name: "waitMs" }, waitMs, { min: 1, max: MAX_WAIT_MS });
+  checkInteger({ call, name: "waitMs" }, waitMs, { min: 1, max: MAX_TIMER_MS });
 
   const [name = table, schema] = tableParts({ call, name: "table" }, table).toReversed();
   return { call, schema, name, waitMs, idleTimeoutMs };

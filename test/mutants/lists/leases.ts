@@ -54,12 +54,12 @@ export const LEASE_BUGS: readonly Bug[] = [
   },
   {
     name: "a long lock is not confirmed",
-    edits: [edit(LONG_TTL, "lease.renewal.confirmation = isCovered ? undefined : leftMs;", "")],
+    edits: [edit(LONG_TTL, "isCovered ? undefined : (now) => this.#leftMs(now)", "undefined")],
     caughtBy: bySimulation("long-locks-full-ttl", ["duration"], { worlds: 100 }),
   },
   {
     name: "a confirmation asks for the whole TTL",
-    edits: [edit(LONG_TTL, "isCovered ? undefined : leftMs", "isCovered ? undefined : () => lease.ttlMs")],
+    edits: [edit(LONG_TTL, "(now) => this.#leftMs(now)", "() => ttlMs")],
     caughtBy: bySimulation("long-locks-full-ttl", ["duration"], { worlds: 100 }),
   },
   {

@@ -22,7 +22,6 @@ import { releaseLock } from "../vote/release.js";
 import { ReplicatedLock } from "../vote/replicated-lock.js";
 import type { HeldLease } from "./held-lease.js";
 import { checkExtended, notDetachableError } from "./lease-errors.js";
-import { ttlLeftMs } from "./long-ttl.js";
 import { ttlMsOf } from "./renewal.js";
 
 export interface DetachedLock {
@@ -48,7 +47,7 @@ export async function detach(lease: HeldLease, options: DetachOptions): Promise<
   lease.assertHeld();
 
   const startedAt = context.system.now();
-  const restOfTtl = (now: Instant): number => ttlLeftMs(lease, now);
+  const restOfTtl = (now: Instant): number => lease.renewal.confirmation?.(now) ?? lease.life.ttlLeftMs(now);
   const needsDisks = (): boolean =>
     !mayEndEarly && ttlMsOf(restOfTtl, context.system.now()) > context.clockBounds.maxValidityMs;
   if (needsDisks()) checkCanLast(context, key);

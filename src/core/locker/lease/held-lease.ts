@@ -6,7 +6,8 @@
  * - `release` ends it and deletes its lock. `abandon` ends it and leaves the lock.
  * - `lose` leaves the lock too, and aborts the signal, because the holder didn't ask for the end.
  *
- * Applications never see this object, only a view of it (`lease-view.ts`).
+ * Applications never see this object, only a view of it (`lease-view.ts`). Its parts, such as `lock`, are for
+ * this folder: the linter keeps `plain/` and `recipes/` to its methods.
  */
 import { InvalidOptionError, LeaseLostError, type LossReason } from "../../errors/errors.js";
 import { CALL_KINDS } from "../../options/call-kinds.js";
@@ -27,15 +28,10 @@ import type { ReplicatedLock } from "../vote/replicated-lock.js";
 import { causeOfExpiry, tooShortError, type LossCause } from "./lease-errors.js";
 import { LeaseLife } from "./lease-life.js";
 import { LeaseReporter } from "./lease-reporter.js";
+import { LongTtl } from "./long-ttl.js";
 import { Renewal, ttlMsOf, type WantedTtl } from "./renewal.js";
 
 export class HeldLease {
-  /** The key as the caller knows it. `lock.key` is the key on the backends. */
-  key: string;
-  /** Every extension stores it on the backends. */
-  token: number;
-  /** What `extend()` asks for by default. */
-  ttlMs: number;
   readonly context: LockerContext;
   readonly lock: ReplicatedLock;
   readonly life: LeaseLife;
@@ -45,10 +41,14 @@ export class HeldLease {
   readonly asyncContext: AsyncContext = currentContext();
   /** True if the application ends the lease itself. Otherwise one of this locker's calls does. */
   readonly isManual: boolean;
-  /** Called when a quorum has confirmed an extension. */
-  onExtended: ((sentAt: Instant, ttlMs: number) => void) | undefined;
-  /** Called when the backends have answered the release. */
-  onReleased: (() => void) | undefined;
+  #key: string;
+  #token: number;
+  #ttlMs: number;
+  /** Defined once the lock may outlast the lease. */
+  #longTtl: LongTtl | undefined;
+  /** The token of the grant, if renewals raise it. */
+  #risesFrom: number | undefined;
+  #onReleased: (() => void) | undefined;
   readonly #wonAt: Instant;
   /** The renewer's `blockedMs` when the current validity began. */
   #blockedBeforeMs: number;
@@ -63,9 +63,9 @@ export class HeldLease {
   constructor(context: LockerContext, acquired: Acquired, options: ResolvedAcquire) {
     const { grant } = acquired;
     const { renewer } = context.heldLeases;
-    this.key = grant.lock.key;
-    this.token = Number(grant.token);
-    this.ttlMs = grant.ttlMs;
+    this.#key = grant.lock.key;
+    this.#token = Number(grant.token);
+    this.#ttlMs = grant.ttlMs;
     this.context = context;
     this.lock = grant.lock;
     this.life = new LeaseLife(grant, context.clockBounds);
@@ -74,6 +74,21 @@ export class HeldLease {
     this.isManual = CALL_KINDS[options.callKind].heldBy === "application";
     this.#wonAt = grant.wonAt;
     this.#blockedBeforeMs = renewer.blockedMs;
+  }
+
+  /** The key as the caller knows it. `lock.key` is the key on the backends. */
+  get key(): string {
+    return this.#key;
+  }
+
+  /** Every extension stores it on the backends. Only {@link raiseTokenWithRenewals} changes it. */
+  get token(): number {
+    return this.#token;
+  }
+
+  /** What `extend()` asks for by default. */
+  get ttlMs(): number {
+    return this.#ttlMs;
   }
 
   /** So that it can stand where a lease on several keys can. */
@@ -89,6 +104,55 @@ export class HeldLease {
   toJSON(): LeaseJson {
     const { key, token, remainingMs } = this;
     return { key, token, state: this.life.state, remainingMs, ...shownOwner(this.lock.owner) };
+  }
+
+  // What the kinds of lock may change
+
+  /** For a lock that stands for another, as a slot does for its writer. Events and errors use this name. */
+  nameAs(key: string): void {
+    this.#key = key;
+  }
+
+  /** From now on, renewals and `extend()` ask for this TTL. */
+  adoptTtl(ttlMs: number): void {
+    this.#ttlMs = ttlMs;
+    if (this.renewal.keepsAlive) this.renewal.start(ttlMs);
+  }
+
+  /** Call this before the first extension to a long TTL; see `long-ttl.ts`. */
+  confirmUntilTtlEnds(): void {
+    this.#longTtl = new LongTtl(this.life, this.context.clockBounds);
+  }
+
+  /** The lease then only lasts until its lock's TTL has passed. */
+  stopRenewing(): void {
+    this.renewal.start(0);
+  }
+
+  /** Until `endsAt`, a release only shortens the lock. Undefined lifts that. */
+  keepLockUntil(endsAt: Instant | undefined): void {
+    this.lock.keepUntil(endsAt);
+  }
+
+  /** `listener` is called when the backends have answered the release. */
+  whenReleased(listener: () => void): void {
+    this.#onReleased = listener;
+  }
+
+  /**
+   * Makes each renewal store a higher token in the key's counter, as a sign of life. That is only for a lease
+   * whose token no guard ever sees.
+   *
+   * The token rises as the clock does, by one for each microsecond. Suppose C pauses for two seconds, and then
+   * grants the lock with a fence from its own clock. Steps of one would never exceed C's counter.
+   */
+  raiseTokenWithRenewals(): void {
+    this.#risesFrom = this.#token;
+    this.#raiseToken();
+  }
+
+  #raiseToken(): void {
+    if (this.#risesFrom !== undefined) this.#token = this.#risesFrom + 1 + Math.ceil(this.heldMs() * 1_000);
   }
 
   // Validity
@@ -194,7 +258,8 @@ export class HeldLease {
       }
       this.life.extend({ validUntil, ttlMs });
     }
-    this.onExtended?.(sentAt, ttlMs);
+    if (this.#longTtl !== undefined) this.renewal.confirmation = this.#longTtl.onExtended(sentAt, ttlMs);
+    this.#raiseToken();
     this.renewal.onExtended();
   }
 
@@ -253,7 +318,7 @@ export class HeldLease {
       context.heldLeases.onReleased();
       context.fairnessPause.onReleased(lock.key);
       this.reporter.onReleased(outcome, { wasLost: this.life.loss !== undefined });
-      this.onReleased?.();
+      this.#onReleased?.();
       return outcome;
     });
   }

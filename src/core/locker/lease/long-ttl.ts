@@ -4,32 +4,30 @@
  * they asked for the whole TTL, a lock that nobody releases would never end.
  */
 import { after, elapsedMs, latest, type Instant } from "../../protocol/time.js";
-import { trustedTtlMs } from "../../protocol/validity.js";
-import type { HeldLease } from "./held-lease.js";
+import { trustedTtlMs, type ClockBounds } from "../../protocol/validity.js";
+import type { LeaseLife } from "./lease-life.js";
 
-/** Call this before the lease's first extension to a long TTL. */
-export function confirmUntilTtlEnds(lease: HeldLease): void {
+export class LongTtl {
+  readonly #life: LeaseLife;
+  readonly #bounds: ClockBounds;
   /** Undefined while the validity reaches that far. */
-  let endsAt: Instant | undefined;
-  const leftMs = (now: Instant): number =>
-    endsAt === undefined ? lease.life.ttlLeftMs(now) : elapsedMs(now, endsAt);
+  #endsAt: Instant | undefined;
 
-  lease.onExtended = (sentAt, ttlMs) => {
-    const end = latest(endsAt ?? sentAt, after(sentAt, ttlMs));
+  constructor(life: LeaseLife, bounds: ClockBounds) {
+    this.#life = life;
+    this.#bounds = bounds;
+  }
+
+  /** Returns the TTL that confirmations ask for from now on, or undefined if none is needed. */
+  onExtended(sentAt: Instant, ttlMs: number): ((now: Instant) => number) | undefined {
+    const end = latest(this.#endsAt ?? sentAt, after(sentAt, ttlMs));
     // The confirmations end once the validity covers the rest. They round down.
-    const isCovered = elapsedMs(sentAt, end) < trustedTtlMs(ttlMs, lease.context.clockBounds) + 1;
-    endsAt = isCovered ? undefined : end;
-    lease.renewal.confirmation = isCovered ? undefined : leftMs;
-  };
-}
+    const isCovered = elapsedMs(sentAt, end) < trustedTtlMs(ttlMs, this.#bounds) + 1;
+    this.#endsAt = isCovered ? undefined : end;
+    return isCovered ? undefined : (now) => this.#leftMs(now);
+  }
 
-/** From now on, renewals and `extend()` ask for this TTL. */
-export function adoptTtl(lease: HeldLease, ttlMs: number): void {
-  lease.ttlMs = ttlMs;
-  if (lease.renewal.keepsAlive) lease.renewal.start(ttlMs);
-}
-
-/** What is left of the TTL of a lock, long or not. */
-export function ttlLeftMs({ renewal, life }: HeldLease, now: Instant): number {
-  return renewal.confirmation?.(now) ?? life.ttlLeftMs(now);
+  #leftMs(now: Instant): number {
+    return this.#endsAt === undefined ? this.#life.ttlLeftMs(now) : elapsedMs(now, this.#endsAt);
+  }
 }

@@ -10,7 +10,6 @@ import { NoQuorumError } from "../../errors/errors.js";
 import { formatMs } from "../../errors/format.js";
 import { CHECK_SLOWNESS } from "../../errors/remedies.js";
 import {
-  adoptTtl,
   confirmEverywhere,
   either,
   lossOf,
@@ -26,10 +25,11 @@ import type { ResolvedAcquire } from "../../options/calls.js";
 import { isTooLate, type MinHold } from "../../protocol/min-hold.js";
 import { after, elapsedMs, instant, type Instant } from "../../protocol/time.js";
 import { takeKeys } from "../../plain/acquire-keys.js";
-import { extensionsOfMinHolds } from "../../plain/full-ttl.js";
+import type { OnFullTtl } from "../../plain/full-ttl.js";
+import { withTries } from "./with-tries.js";
 
 /** One try of the call. Resolves to the key's one lease. */
-type Take = (call: Call) => Promise<readonly HeldLease[]>;
+type Take = (call: Call, onFullTtl: OnFullTtl) => Promise<readonly HeldLease[]>;
 
 export interface MinHoldLease {
   readonly lease: HeldLease;
@@ -42,7 +42,7 @@ export async function acquireWithMinHold(
   engine: Engine,
   key: string,
   options: ResolvedAcquire & { readonly minHoldMs: number },
-  take: Take = (call) => takeKeys(call, [key]),
+  take: Take = (call, onFullTtl) => takeKeys(call, [key], onFullTtl),
 ): Promise<MinHoldLease> {
   const { system, closing } = engine;
   const { minHoldMs } = options;
@@ -51,15 +51,17 @@ export async function acquireWithMinHold(
   const minHold: MinHold = { lengthMs: minHoldMs, triedAt: isTry ? startedAt : undefined };
   const longer = { minHold, ...options, ttlMs: Math.max(minHoldMs, options.ttlMs) };
   const call = engine.begin(key, longer);
-  // A try doesn't wait for a holder, but `run` repeats it until the servers answer (`wait/next-step.ts`).
-  const leases = await engine.run(call, () => take(call));
+  let toFullTtl: ExtensionOutcome | undefined;
+  const takeOnce = (): ReturnType<Take> => take(call, (extension) => (toFullTtl = extension));
+  // A try doesn't wait for a holder, but is repeated until the servers answer.
+  const leases = await engine.run(call, isTry ? () => withTries(call, minHoldMs, takeOnce) : takeOnce);
   const lease = leases[0] as HeldLease;
 
   const endsAt = after(system.now(), minHoldMs);
-  lease.lock.keepUntil(endsAt);
-  adoptTtl(lease, options.ttlMs);
+  lease.keepLockUntil(endsAt);
+  lease.adoptTtl(options.ttlMs);
 
-  const copies = new Copies(engine, lease, endsAt, options.ttlMs);
+  const copies = new Copies(engine, lease, { endsAt, toFullTtl });
   await within(system, Infinity, either(closing, options.signal), copies.putEverywhere());
   const now = system.nowIncludingSuspend();
   const loss = lossOf(lease);
@@ -75,7 +77,7 @@ export async function acquireWithMinHold(
 
 /** The job hasn't started, so its minimum hold would only make the other hosts skip it. */
 function giveBack(lease: HeldLease): Promise<unknown> {
-  lease.lock.keepUntil(undefined);
+  lease.keepLockUntil(undefined);
   lease.discard();
   return lease.release();
 }
@@ -87,6 +89,12 @@ function giveBack(lease: HeldLease): Promise<unknown> {
  */
 const JUST_CONFIRMED_MS = 1_000;
 
+interface Hold {
+  readonly endsAt: Instant;
+  /** The extension that has given a long lock its full TTL. */
+  readonly toFullTtl: ExtensionOutcome | undefined;
+}
+
 /**
  * Puts a minimum hold on every server, before the job starts and after it ends.
  *
@@ -97,14 +105,15 @@ class Copies {
   readonly #engine: Engine;
   readonly #lease: HeldLease;
   readonly #endsAt: Instant;
-  readonly #ttlMs: number;
+  /** Undefined once it has been used. */
+  #toFullTtl: ExtensionOutcome | undefined;
   #confirmedByAllAt = instant(-Infinity);
 
-  constructor(engine: Engine, lease: HeldLease, endsAt: Instant, ttlMs: number) {
+  constructor(engine: Engine, lease: HeldLease, { endsAt, toFullTtl }: Hold) {
     this.#engine = engine;
     this.#lease = lease;
     this.#endsAt = endsAt;
-    this.#ttlMs = ttlMs;
+    this.#toFullTtl = toFullTtl;
   }
 
   async putEverywhere(): Promise<void> {
@@ -124,9 +133,9 @@ class Copies {
 
   /** The extension to the full TTL went to every server, so it counts as the first. */
   async #extend(): Promise<ExtensionOutcome> {
-    const first = extensionsOfMinHolds.get(this.#lease);
-    extensionsOfMinHolds.delete(this.#lease);
-    return first ?? this.#lease.extendOnce(this.#ttlMs);
+    const first = this.#toFullTtl;
+    this.#toFullTtl = undefined;
+    return first ?? this.#lease.extendOnce(this.#lease.ttlMs);
   }
 }
 

@@ -27,7 +27,14 @@ import { skipUnlessEnclosed } from "../../plain/enclosing-run.js";
 import { Group, sharing } from "../semaphore/group.js";
 import { callbackMethods, checkName, skipIfRefused } from "../../plain/methods.js";
 import { Readers } from "./readers.js";
-import { blocksItself, enclosing, followsPlainLocks, isInsidePlain, lenderOf, Scope } from "../../plain/scope.js";
+import {
+  blocksItself,
+  enclosing,
+  followsPlainLocks,
+  isInsidePlain,
+  lenderOf,
+  Scope,
+} from "../../plain/scope.js";
 import { takeAsWriter } from "./writer.js";
 
 /**
@@ -234,7 +241,9 @@ async function write<T>(slots: Group, options: ResolvedWrite, callback: WriteCal
     if (deadlock !== undefined) throw deadlock;
     leases = await takeAsWriter(call, slots, borrows).catch((error: unknown) => slots.restate(call, error));
     // If the plain lock is borrowed, this is the lease of a slot.
-    return Object.assign(leases[0] as HeldLease, { key: name });
+    const first = leases[0] as HeldLease;
+    first.nameAs(name);
+    return first;
   };
   const reported = await engine.run(call, take).catch((error: unknown) => {
     void scope.leave();

@@ -23,7 +23,7 @@ const ADMIT_MS = 25;
 
 type StepName = "look" | "queue";
 
-interface Step {
+interface SharedStep {
   /** The readers that get in if the step succeeds. */
   readonly readers: Set<Scope>;
   /** Resolves to its error, if it has one. */
@@ -32,7 +32,7 @@ interface Step {
 
 export class Readers {
   readonly #slots: Group;
-  readonly #steps = new Map<StepName, Step>();
+  readonly #steps = new Map<StepName, SharedStep>();
   #slot: Scope | undefined;
   #admitsUntil = instant(-Infinity);
 
@@ -54,7 +54,7 @@ export class Readers {
       const which: StepName = isWaiting && (hasFailed || this.#steps.has("queue")) ? "queue" : "look";
       const error: unknown = await this.#take(which, call, reader, earlier);
       if (reader.leases.has(name)) return;
-      if (error !== undefined && (!mayPass(error) || !isWaiting || call.wait.mayStartForMs() === 0))
+      if (error !== undefined && (!mayPass(error) || !isWaiting || call.deadline.mayStartForMs() === 0))
         throw error as Error;
       hasFailed ||= error !== undefined;
       call.checkTime();
@@ -62,7 +62,7 @@ export class Readers {
   }
 
   /** Leads or follows a step. Resolves to its error, if that applies to this reader. */
-  async #take(which: StepName, call: Call, reader: Scope, earlier: Step | undefined): Promise<unknown> {
+  async #take(which: StepName, call: Call, reader: Scope, earlier: SharedStep | undefined): Promise<unknown> {
     const step = this.#steps.get(which);
     if (step === undefined) return (await this.#lead(which, call, reader).ended).error;
 
@@ -73,7 +73,7 @@ export class Readers {
     return error instanceof LockHeldError && which === "look" && step !== earlier ? error : undefined;
   }
 
-  #lead(which: StepName, call: Call, leader: Scope): Step {
+  #lead(which: StepName, call: Call, leader: Scope): SharedStep {
     const readers = new Set([leader]);
     const take = async (step: Call): Promise<void> => {
       const slot = new Scope(call.engine, "read").adopt(await takeAny(step, this.#slots), call.key);

@@ -34,10 +34,10 @@ export function takeAsWriter(given: Call, slots: Group, hasBorrowed: boolean): P
     await held.need(plain, call);
     const patienceMs = PATIENCE_MS * 2 ** (attempts - 1);
     // Near the end of the wait, there is no time to start over.
-    const mayGiveBack = 1.5 * patienceMs < call.wait.leftMs();
+    const mayGiveBack = 1.5 * patienceMs < call.waitLeftMs();
     const timer = system.startTimer("watch", patienceMs, () => held.release(mayGiveBack ? plain : []));
     await takeSlots(call, slots, held).finally(() => system.cancelTimer(timer));
-    const missing = await held.ask(plain, call.waiting(Math.min(patienceMs, call.wait.leftMs())));
+    const missing = await held.ask(plain, call.waiting(Math.min(patienceMs, call.waitLeftMs())));
     // Suppose another writer has got the plain lock meanwhile. It only gives way if it finds the gate held.
     // Otherwise each would wait for the other's part until its patience ended.
     held.release([slots.gate]);

@@ -1,6 +1,6 @@
 /**
  * A group of exclusive locks, `name#unit-1` and so on. A holder of a semaphore or a reading process has any
- * one of them (`take-any.ts`), and a writer has all (`writer.ts`). A read/write lock has one more lock, the
+ * one of them (`take-any.ts`), and a writer has all (`../read-write/`). A read/write lock has one more lock, the
  * gate, which keeps its readers and writers in order.
  */
 import { AbortedError, LockHeldError } from "../../errors/errors.js";
@@ -87,14 +87,14 @@ export class Group {
   }
 
   /** Throws a call's error under the name that the caller used. */
-  restate({ wait }: Call, error: unknown): never {
+  restate({ wait, whole }: Call, error: unknown): never {
     const { name, unit, gate, keys, engine } = this;
     if (error instanceof AbortedError) throw new AbortedError(name, error.cause);
     if (!(error instanceof LockHeldError)) throw error;
 
     const { votes, retryAfterMs } = error;
     // A refusal may rest on a read alone.
-    const attempts = Math.max(wait.earlierAttempts + 1, wait.lostAttempts);
+    const attempts = Math.max(whole.earlierAttempts + 1, whole.lostAttempts);
     const data = { key: name, votes, attempts, waitedMs: wait.waitedMs(), retryAfterMs };
     // The gate's holder is another waiter, so it is not named.
     const holder = unit === "permit" || error.key === gate || wait.limitMs === 0 ? undefined : error.holder;

@@ -176,8 +176,8 @@ export class Line {
 
   /** The request may outlast `call`. Its grant goes to the first caller that would have asked the same. */
   #request(call: Call, key: string, waitMs: number): Promise<void> {
-    const { engine, options, wait } = call;
-    const step = call.with({ signal: this.#life.signal, callKind: "permitLine" }, wait.forLine(waitMs));
+    const { engine, options } = call;
+    const step = call.with({ signal: this.#life.signal, callKind: "permitLine" }).outlasting(waitMs);
     let taker: Call | undefined = call;
     const request = this.#group
       .ask(key, engine.win(step.forLock(key)))

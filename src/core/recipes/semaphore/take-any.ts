@@ -14,7 +14,15 @@
  * for each permit.
  */
 import { LockHeldError } from "../../errors/errors.js";
-import { grantedAt, isLock, mayPass, sleep, TICK_MS, type Call, type HeldLease } from "../../locker/engine.js";
+import {
+  grantedAt,
+  isLock,
+  mayPass,
+  sleep,
+  TICK_MS,
+  type Call,
+  type HeldLease,
+} from "../../locker/engine.js";
 import { labelOf, processOf } from "../../protocol/owner.js";
 import { outsideCaller } from "../../runtime/async-context.js";
 import { withFullTtl } from "../../plain/full-ttl.js";
@@ -35,8 +43,9 @@ const withSeekers = sharing((group) => new Seekers(group));
 /** Rejects as `Locker.acquire` does. */
 export async function takeAny(call: Call, group: Group): Promise<HeldLease> {
   const lease = await withFullTtl(call, () => withSeekers(group, (seekers) => seekers.take(call)));
-  const passOn = (): void => void withSeekers(group, async ({ line }) => line?.onReleased(lease.lock.key));
-  lease.onReleased = () => outsideCaller(passOn);
+  const { key } = lease;
+  const passOn = (): void => void withSeekers(group, async ({ line }) => line?.onReleased(key));
+  lease.whenReleased(() => outsideCaller(passOn));
   return lease;
 }
 

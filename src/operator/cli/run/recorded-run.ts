@@ -7,13 +7,20 @@
  * The record is taken before the minimum hold, is renewed while the command runs, and is kept **after a
  * success**. So a minimum hold that names a run without a record has failed (`failed-run.ts`).
  */
-import { confirmEverywhere, mayPass, within, type Engine, type HeldLease } from "../../../core/locker/engine.js";
+import {
+  confirmEverywhere,
+  mayPass,
+  within,
+  type Engine,
+  type HeldLease,
+} from "../../../core/locker/engine.js";
 import type { ResolvedAcquire } from "../../../core/options/calls.js";
 import { recordKeyOf, successTtlMs } from "../../../core/protocol/job-state.js";
 import { longTtlMark, runSuffix } from "../../../core/protocol/owner.js";
 import { after, elapsedMs, type Instant } from "../../../core/protocol/time.js";
 import { trustedTtlMs } from "../../../core/protocol/validity.js";
 import { takeKeys } from "../../../core/plain/acquire-keys.js";
+import type { OnFullTtl } from "../../../core/plain/full-ttl.js";
 import { acquireWithMinHold, type MinHoldLease } from "../../../core/recipes/min-hold/min-hold.js";
 
 /** Only runs whose minimum holds overlap need different ids. An owner has little room to spare. */
@@ -42,16 +49,16 @@ export class RecordedRun {
   async start(): Promise<MinHoldLease> {
     const [engine, key, { minHoldMs }] = [this.#engine, this.#key, this.#options];
     // The record may have used up the call's time, so the key gets its own.
-    const takeKey = (options: ResolvedAcquire): Promise<readonly HeldLease[]> =>
-      takeKeys(engine.begin(key, options), [key]);
-    const held = await acquireWithMinHold(engine, key, this.#options, async ({ options }) => {
+    const takeKey = (options: ResolvedAcquire, onFullTtl?: OnFullTtl): Promise<readonly HeldLease[]> =>
+      takeKeys(engine.begin(key, options), [key], onFullTtl);
+    const held = await acquireWithMinHold(engine, key, this.#options, async ({ options }, onFullTtl) => {
       await this.#takeRecord(options).catch(async (error: unknown) => {
         // The minimum hold probably can't be had either, but only its own attempt can show that the job has
         // run. If the backends have recovered just now, the try starts over.
         if (mayPass(error)) await (await takeKey(options))[0]?.release();
         throw error;
       });
-      return takeKey({ ...options, ownerSuffix: runSuffix(this.#id, options.ownerSuffix) });
+      return takeKey({ ...options, ownerSuffix: runSuffix(this.#id, options.ownerSuffix) }, onFullTtl);
     });
     this.#minHoldEndsAt = after(engine.system.now(), minHoldMs);
     this.#keepRecord();
@@ -96,7 +103,7 @@ export class RecordedRun {
     const ownerSuffix = longTtlMark(longestMs, maxValidityMs) + ofMinHold.ownerSuffix;
     const options = { ...ofMinHold, ttlMs, ownerSuffix, keepAlive: true };
     this.#record = engine.startLease(await engine.win(engine.begin(recordKeyOf(this.#id), options)), options);
-    raiseWithEachRenewal(this.#record);
+    this.#record.raiseTokenWithRenewals();
   }
 
   /**
@@ -116,21 +123,4 @@ export class RecordedRun {
     if (this.#record === undefined || this.#record.signal.aborted) retake();
     else this.#record.signal.addEventListener("abort", retake, { signal });
   }
-}
-
-/**
- * Each renewal stores a higher token in the record's counter, which is the run's sign of life. No guard ever
- * sees that token.
- *
- * It rises as the clock does, by one for each microsecond. Suppose C pauses for two seconds, and then grants
- * the record with a fence from its own clock. Steps of one would never exceed C's counter, so no rise would
- * count (`failed-run.ts`).
- */
-function raiseWithEachRenewal(record: HeldLease): void {
-  const granted = record.token;
-  const raise = (): void => {
-    record.token = granted + 1 + Math.ceil(record.heldMs() * 1_000);
-  };
-  raise();
-  record.onExtended = raise;
 }

@@ -383,7 +383,7 @@ const RENEWAL_TIMER = "core/locker/lease/renewer";
 /** After an outage, this delivers the releases that the servers have missed. */
 const RETRY_TIMER = "core/locker/endpoint/retry-queue";
 /** A write lock listens to a signal that only it has, so both are collected together. */
-const OWN_LISTENER = "core/recipes/read-write";
+const OWN_LISTENER = "core/recipes/read-write/read-write";
 /** The keys that have been warned about, up to a limit. */
 const BOUNDED = "core/locker/report/reporter";
 

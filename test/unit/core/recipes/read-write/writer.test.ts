@@ -1,7 +1,6 @@
 /** A writer also holds the plain lock of its name. */
 import { describe, expect, test } from "vitest";
 import type { Locker, ReadWriteLock } from "../../../../../src/index.js";
-import { SLOTS } from "../../../../../src/core/recipes/read-write/read-write.js";
 import { createStage, startedClient, startedStage } from "../../locker/stage.js";
 
 const DAY_MICROS = 86_400_000_000;

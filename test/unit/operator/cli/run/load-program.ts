@@ -24,7 +24,8 @@ const GLOBALS = [
 ] as const;
 
 /** These use the operating system. All processes share the other modules, such as the locker. */
-const PER_PROCESS = /^src\/operator\/cli\/(run\/(?!queue-stderr)|commands\/run$|open-locker$)/;
+const PER_PROCESS =
+  /^src\/operator\/cli\/(run\/(?!queue-stderr|recorded-run|failed-run)|commands\/run$|open-locker$)/;
 const ROOT = new URL("../../../../../", import.meta.url);
 /** Vite doesn't load these modules, so it can't plant their bugs. */
 const PLANTED = JSON.parse(process.env["QL_PLANTED"] ?? "[]") as readonly Edit[];
