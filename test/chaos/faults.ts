@@ -193,8 +193,8 @@ async function emptied(
   times: { readonly downMs: number; readonly settleMs: number },
 ): Promise<number> {
   const others = stage.seats.filter((seat) => !seats.includes(seat));
-  const stamped = await Promise.all(others.map((seat) => seat.isStamped()));
-  if (!stamped.some(Boolean)) {
+  const setUp = await Promise.all(others.map((seat) => seat.isSetUp()));
+  if (!setUp.some(Boolean)) {
     await sleep(100);
     return 0;
   }

@@ -133,10 +133,10 @@ async function run(args: readonly string[], forMs: number): Promise<void> {
 
 /** One of the list's servers, while three or more have its stamp. Resolves to its number. */
 async function loseOne({ seats }: Stage, between: Between): Promise<number | undefined> {
-  const areStamped = await Promise.all(seats.map((seat) => seat.isStamped()));
-  const stamped = seats.filter((_, i) => areStamped[i]);
-  const lost = stamped[Math.floor(between(0, stamped.length))];
-  if (stamped.length < 3 || lost === undefined) return undefined;
+  const areSetUp = await Promise.all(seats.map((seat) => seat.isSetUp()));
+  const setUp = seats.filter((_, i) => areSetUp[i]);
+  const lost = setUp[Math.floor(between(0, setUp.length))];
+  if (setUp.length < 3 || lost === undefined) return undefined;
   await lost.server.kill();
   await sleep(between(0, MAX_DOWN_MS));
   await lost.server.restart({ empty: true });

@@ -34,7 +34,7 @@ export interface Seat {
   readonly kind: Kind;
   readonly server: ChaosServer;
   /** Whether it has a stamp, and is not retired. False when it does not answer. */
-  isStamped(): Promise<boolean>;
+  isSetUp(): Promise<boolean>;
   votes(): Promise<boolean>;
 }
 
@@ -171,8 +171,8 @@ async function seatsOf(
       index,
       kind: plan.kinds[index] as Kind,
       server,
-      isStamped: async () =>
-        (await ask((each) => each.readStamp({ readOnly: true })))?.stamp?.isRetired === false,
+      isSetUp: async () =>
+        (await ask((each) => each.readMembership({ readOnly: true })))?.membership?.isRetired === false,
       votes: async () => (await ask((each) => each.peek()))?.kind === "in-service",
     };
   });

@@ -7,7 +7,7 @@
 import type { BootstrapOptions } from "../../src/core/admin/bootstrap.js";
 import { createLocker } from "../../src/core/api/create-locker.js";
 import type { Locker } from "../../src/core/api/locker.js";
-import type { Stamp } from "../../src/core/protocol/stamp.js";
+import type { StoredMembership } from "../../src/core/protocol/membership.js";
 import { QuorumLockError, type Lease, type LockerOptions } from "../../src/index.js";
 import {
   createVirtualTime,
@@ -47,7 +47,7 @@ export const INCIDENTS = {
   async "the first client dies after it has stamped the durable server"(world) {
     const [a, b, c] = world.newServers("VVD") as Three;
     const first = world.newHost([a, b, c]);
-    c.onStamp = () => world.kill(first);
+    c.onMembershipWrite = () => world.kill(first);
     void world.tryToHold(first);
     await world.time.advance(PROMPT_MS);
 
@@ -56,13 +56,13 @@ export const INCIDENTS = {
 
   async "the durable server misses its stamp, and the others restart"(world) {
     const [a, b, c] = world.newServers("VVD") as Three;
-    c.losesStamps = true;
+    c.losesMembershipWrites = true;
     const first = world.newHost([a, b, c]);
     await world.until(world.tryToHold(first));
     world.kill(first);
 
     for (const server of [a, b]) server.restart();
-    c.losesStamps = false;
+    c.losesMembershipWrites = false;
     await world.contend([a, b, c], PROMPT_MS);
   },
 
@@ -73,10 +73,10 @@ export const INCIDENTS = {
     const trying = world.tryToHold(slow);
     await world.time.advance(20);
 
-    b.losesStamps = true;
+    b.losesMembershipWrites = true;
     world.kill(await world.hold([a, b, c]));
     c.restart();
-    b.losesStamps = false;
+    b.losesMembershipWrites = false;
     for (const link of slow.links) link.resume();
     await world.until(trying);
     await world.contend([a, b, c], RECOVERY_MS);
@@ -88,11 +88,11 @@ export const INCIDENTS = {
     const slow = world.newHost([a, b, c]);
     // Its requests to A are a few round trips ahead.
     for (const link of slow.links.slice(1)) link.setDelay({ toMs: [20, 20], backMs: [1, 1] });
-    a.onStamp = () => slow.links.slice(1).forEach((link) => link.hang());
+    a.onMembershipWrite = () => slow.links.slice(1).forEach((link) => link.hang());
     const trying = world.tryToHold(slow, "report");
     await world.time.advance(300);
 
-    a.onStamp = () => undefined;
+    a.onMembershipWrite = () => undefined;
     world.kill(await world.hold([a, b, c]));
     for (const server of [b, c]) server.restart();
     for (const link of slow.links) link.resume();
@@ -131,11 +131,11 @@ export const INCIDENTS = {
   async "the stamped servers restart, while the third has been blank all along"(world) {
     const [a, b, c] = world.newServers("VVV") as Three;
     await world.time.advance(RECOVERY_MS);
-    c.losesStamps = true;
+    c.losesMembershipWrites = true;
     world.kill(await world.hold([a, b, c]));
 
     for (const server of [a, b]) server.restart();
-    c.losesStamps = false;
+    c.losesMembershipWrites = false;
     await world.contend([a, b, c], RECOVERY_MS);
   },
 
@@ -354,8 +354,8 @@ export const INCIDENTS = {
     const [d, e] = world.newServers(world.pick(["VV", "VD"])) as Three;
     const holder = await world.hold(world.newHost([a, b, c], { without: [a] }));
 
-    for (const list of [[a], [a, b], [a, b, d], [a, d, e], [a, b, c, d, e]])
-      await world.refuse(world.newHost(list));
+    for (const membership of [[a], [a, b], [a, b, d], [a, d, e], [a, b, c, d, e]])
+      await world.refuse(world.newHost(membership));
     await world.refuse(world.newHost([a, b, c], { maxValidityMs: 2 * TTL_MS }));
 
     await world.until(holder.lease.release());
@@ -446,8 +446,8 @@ export const INCIDENTS = {
         for (const link of rival.links) link[world.pick(["kill", "revive", "revive"] as const)]();
         await world.until(world.tryToHold(rival));
       }
-      let stamps = Math.ceil(world.upTo(remove.length + 2 * next.length));
-      await world.interruptChange(next, options, () => --stamps === 0);
+      let writes = Math.ceil(world.upTo(remove.length + 2 * next.length));
+      await world.interruptChange(next, options, () => --writes === 0);
       await world.time.advance(world.pick([0, RECOVERY_MS, 2 * RECOVERY_MS]));
     }
 
@@ -461,9 +461,9 @@ export const INCIDENTS = {
   async "a change reaches only one server before it fails"(world) {
     const [a, b, c] = (await world.deploy("DDD")) as Three;
     const [d] = world.newServers("D") as Three;
-    for (const server of [b, c, d]) server.losesStamps = true;
+    for (const server of [b, c, d]) server.losesMembershipWrites = true;
     await world.succeeds(world.change([a, b, d], { remove: [c] }));
-    for (const server of [b, c, d]) server.losesStamps = false;
+    for (const server of [b, c, d]) server.losesMembershipWrites = false;
 
     await competeApart(
       world,
@@ -476,7 +476,7 @@ export const INCIDENTS = {
     const [a, b, c] = (await world.deploy("DDD")) as Three;
     const [d] = world.newServers("D") as Three;
     const holder = await world.hold([a, b, c]);
-    for (const server of [b, c, d]) server.losesStamps = true;
+    for (const server of [b, c, d]) server.losesMembershipWrites = true;
     await world.succeeds(world.change([a, b, d], { remove: [c] }));
 
     await world.nudge(holder, 1_000);
@@ -570,11 +570,11 @@ export const INCIDENTS = {
     const options = { maxValidityMs: world.pick([TTL_MS / 3, TTL_MS]), hasOtherNames: true };
     await world.silence(await world.hold(servers));
     const [slow] = servers as Three;
-    slow.onStamp = () => (slow.losesStamps = true);
+    slow.onMembershipWrite = () => (slow.losesMembershipWrites = true);
     await world.succeeds(world.change(servers, { ...options, rename: true }));
     await world.time.advance(100);
-    slow.onStamp = () => undefined;
-    slow.losesStamps = false;
+    slow.onMembershipWrite = () => undefined;
+    slow.losesMembershipWrites = false;
 
     await world.change(servers, { ...options, rename: true });
     await world.contend(world.newHost(servers, options), RECOVERY_MS);
@@ -611,10 +611,10 @@ export const INCIDENTS = {
     const copies = await world.copy(old, { isDetectable: false });
     const [copy] = copies as Three;
     await world.silence(await world.hold(old));
-    copy.losesStamps = true;
+    copy.losesMembershipWrites = true;
     await world.succeeds(world.change(copies, { remove: old }));
     await world.time.advance(100);
-    copy.losesStamps = false;
+    copy.losesMembershipWrites = false;
 
     await world.change(copies, { remove: old });
     await world.contend(copies, RECOVERY_MS);
@@ -666,9 +666,9 @@ export const INCIDENTS = {
   async "a change misses a server that both lists have"(world) {
     const [a, b, c] = (await world.deploy("VVV")) as Three;
     const next = [a, b, c, ...world.newServers("VV")];
-    const list = (await world.succeeds(world.change(next, { without: [c] }))) ? next : [a, b, c];
+    const membership = (await world.succeeds(world.change(next, { without: [c] }))) ? next : [a, b, c];
 
-    const host = world.newHost(list);
+    const host = world.newHost(membership);
     await world.nudge(host, 1);
     await world.contend(host, RECOVERY_MS);
   },
@@ -889,15 +889,16 @@ class World {
   async interruptChange(
     next: readonly Server[],
     options: ChangeOptions,
-    isLast: (stamp: Stamp) => boolean,
+    isLast: (membership: StoredMembership) => boolean,
   ): Promise<void> {
     const { operator, done } = this.#startChange(next, options);
     const servers = [...next, ...(options.remove ?? [])];
     const killed = new Promise<void>((resolve) => {
-      for (const server of servers) server.onStamp = (stamp) => isLast(stamp) && resolve(this.kill(operator));
+      for (const server of servers)
+        server.onMembershipWrite = (membership) => isLast(membership) && resolve(this.kill(operator));
     });
     await this.until(Promise.race([this.succeeds(done), killed]));
-    for (const server of servers) server.onStamp = () => undefined;
+    for (const server of servers) server.onMembershipWrite = () => undefined;
   }
 
   #startChange(next: readonly Server[], change: ChangeOptions) {

@@ -4,7 +4,7 @@
  */
 import { BackendError } from "../../src/core/errors/errors.js";
 import { parseMetadata } from "../../src/core/protocol/metadata-format.js";
-import type { Stamp } from "../../src/core/protocol/stamp.js";
+import type { StoredMembership } from "../../src/core/protocol/membership.js";
 import type { Backend } from "../../src/core/store/backend.js";
 import type { Records, Store } from "../../src/core/store/store.js";
 import type { VirtualTime } from "../../src/testing/index.js";
@@ -14,8 +14,8 @@ import { createVirtualServer, type VirtualServer } from "./virtual-server.js";
 export class RestartingServer {
   readonly backend: Backend;
   /** Writes of a stamp fail. */
-  losesStamps = false;
-  onStamp: (stamp: Stamp) => void = () => undefined;
+  losesMembershipWrites = false;
+  onMembershipWrite: (membership: StoredMembership) => void = () => undefined;
   readonly #server: VirtualServer;
   /** Bypasses the network. */
   readonly #direct: Store<unknown>;
@@ -116,15 +116,15 @@ export class RestartingServer {
       wakeUps: undefined,
       read: (...args) => store.read(...args).then(completed),
       swapMetadata: async (text, ...rest) => {
-        const stamp = parseMetadata(text)?.stamp;
-        if (stamp !== undefined && this.losesStamps)
+        const membership = parseMetadata(text)?.membership;
+        if (membership !== undefined && this.losesMembershipWrites)
           throw new BackendError("BACKEND_REFUSED", {
             backend: this.backend.name,
             detail: "the write was lost",
           });
 
         const outcome = await store.swapMetadata(text, ...rest);
-        if (stamp !== undefined && outcome === "written") this.onStamp(stamp);
+        if (membership !== undefined && outcome === "written") this.onMembershipWrite(membership);
         return outcome;
       },
     };

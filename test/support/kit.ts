@@ -8,7 +8,7 @@ import { Redis, type RedisOptions as IoredisOptions } from "ioredis";
 import { afterAll, beforeAll, expect, test as plainTest } from "vitest";
 import { redis, type RedisBackendOptions } from "../../src/backends/redis.js";
 import type { AcquireReply, Backend, BackendSession, Deployment } from "../../src/core/store/backend.js";
-import { listOf, stampOf } from "../../src/core/protocol/stamp.js";
+import { membershipOf, toStored } from "../../src/core/protocol/membership.js";
 import { quarantineMs } from "../../src/core/protocol/validity.js";
 import { BackendError, type BackendErrorCode } from "../../src/core/errors/errors.js";
 import { createLocker } from "../../src/core/api/create-locker.js";
@@ -206,8 +206,9 @@ export async function putInService(
   deployment: Deployment = (session as unknown as { readonly deployment: Deployment }).deployment,
 ): Promise<void> {
   const { kind, identity } = await session.status();
-  const { incarnation, stamp = stampOf(listOf(deployment)) } = identity;
-  if (kind !== "in-service") await session.writeStamp({ incarnation, stamp, skipsQuarantine: true });
+  const { incarnation, membership = toStored(membershipOf(deployment)) } = identity;
+  if (kind !== "in-service")
+    await session.writeMembership({ incarnation, membership, skipsQuarantine: true });
   expect((await session.status()).kind).toBe("in-service");
 }
 

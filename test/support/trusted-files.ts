@@ -22,7 +22,7 @@ export const CORE: readonly { readonly files: Files; readonly duty: string }[] =
   {
     files: {
       "core/protocol":
-        "quorum time owner lock-record token tally validity deadlines extension metadata metadata-format stamp assert",
+        "quorum time owner lock-record token tally validity deadlines extension metadata metadata-format membership assert",
     },
     duty: "Decide who wins, with which token and for how long, and when a server may vote.",
   },
@@ -35,7 +35,7 @@ export const CORE: readonly { readonly files: Files; readonly duty: string }[] =
     duty: "Make every vote a durable compare-and-swap, conditional on the metadata record.",
   },
   {
-    files: { "core/options": "list locker limits keys" },
+    files: { "core/options": "membership locker limits keys" },
     duty: "Derive the quorum, the clock bounds and the quarantine. Never give two memberships the same id.",
   },
   {
@@ -124,7 +124,7 @@ export const FEATURES: readonly { readonly name: string; readonly files: Files; 
     name: "`change-servers`",
     files: {
       "core/admin": "change-servers change-plan long-locks list inspect",
-      "core/protocol": "list-change stored-voters key-status",
+      "core/protocol": "membership-change stored-voters key-status",
       "core/locker/query": "holders read-round read-queue read-keys",
       "operator/cli/commands": "change-servers",
       "backends/redis": "snapshot",

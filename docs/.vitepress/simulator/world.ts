@@ -5,12 +5,12 @@
 import { memory } from "../../../src/backends/memory.js";
 import type { Deployment, KeyRecord, PeekReply } from "../../../src/core/store/backend.js";
 import { DEFAULTS } from "../../../src/core/options/limits.js";
-import { resolveList } from "../../../src/core/options/list.js";
+import { resolveMembership } from "../../../src/core/options/membership.js";
 import { majority } from "../../../src/core/protocol/quorum.js";
 import { quarantineMs } from "../../../src/core/protocol/validity.js";
 import { checkExclusion } from "../../../test/simulation/checkers/exclusion.js";
 import { checkStaleWrites } from "../../../test/simulation/checkers/stale-writes.js";
-import { found, foundOn } from "../../../test/simulation/found.js";
+import { setUpServers, setUpServer } from "../../../test/simulation/set-up.js";
 import { isValidAt, type LeaseRecord } from "../../../test/simulation/history.js";
 import { createKernel } from "../../../test/simulation/kernel.js";
 import type { Flight } from "../../../test/simulation/network.js";
@@ -90,7 +90,7 @@ export async function createWorld(scenario: Scenario): Promise<World> {
     capabilities,
   }));
   const deployment: Deployment = {
-    list: resolveList(backends, { ...settings, listId: undefined }),
+    list: resolveMembership(backends, { ...settings, listId: undefined }),
     restartGuard: settings.restartGuard,
     maxValidityMs: TTL_MS,
     clockSkewMs: CLOCK_SKEW_MS,
@@ -122,7 +122,7 @@ export async function createWorld(scenario: Scenario): Promise<World> {
     onAccountMessage: (message) => accountMessages.push(message),
     onWrite: (lease, write) => writes.push({ atMs: kernel.nowMs, lease, ...write }),
   };
-  for (const stretch of found(servers, deployment, kernel)) await pass(stretch);
+  for (const stretch of setUpServers(servers, deployment, kernel)) await pass(stretch);
   const lives = new Map<string, number>();
   const clients = Array.from("ABC").slice(0, scenario.clients).map(start);
 
@@ -190,7 +190,7 @@ export async function createWorld(scenario: Scenario): Promise<World> {
       else if (what === "start") server.heal();
       else if (what === "wipe") {
         server.restart("lost", 1);
-        if (without.includes("quarantine")) void foundOn(server, deployment);
+        if (without.includes("quarantine")) void setUpServer(server, deployment);
       }
     }
   }

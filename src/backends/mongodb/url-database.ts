@@ -45,6 +45,6 @@ export function rejectOtherDatabase({ urlDatabase: theirs }: Found, choice: Data
   throw new BackendError("BACKEND_METADATA_MISMATCH", { backend, detail, remedy });
 }
 
-export function isStamped(text: unknown): boolean {
-  return typeof text === "string" && parseMetadata(text)?.stamp !== undefined;
+export function isSetUp(text: unknown): boolean {
+  return typeof text === "string" && parseMetadata(text)?.membership !== undefined;
 }

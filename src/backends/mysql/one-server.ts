@@ -14,7 +14,7 @@ const REFUSED_FOR_MS = 10_000;
 /** A metadata record that another server wrote, and where and when this client found it. */
 interface Takeover {
   readonly incarnation: string;
-  readonly foundOn: string;
+  readonly setUpServer: string;
   readonly foundAtMs: number;
 }
 
@@ -70,8 +70,8 @@ export class OneServerRule {
     if (previous?.incarnation === incarnation) return;
 
     const nowMs = realTime.monotonicMs();
-    this.#lastTakeover = { incarnation, foundOn: origin, foundAtMs: nowMs };
-    if (previous?.foundOn === origin && nowMs - previous.foundAtMs < this.#quarantineMs)
+    this.#lastTakeover = { incarnation, setUpServer: origin, foundAtMs: nowMs };
+    if (previous?.setUpServer === origin && nowMs - previous.foundAtMs < this.#quarantineMs)
       this.#startRejecting();
   }
 

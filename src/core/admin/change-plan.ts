@@ -7,25 +7,25 @@ import { LockerContext } from "../locker/context.js";
 import type { Endpoint } from "../locker/endpoint/endpoint.js";
 import { awaitConnections } from "../locker/query/await-connections.js";
 import { query } from "../locker/query/query.js";
-import { stampedAddressOf } from "../options/list.js";
+import { storedAddressOf } from "../options/membership.js";
 import { checkBackend } from "../options/locker.js";
 import { unreachable } from "../protocol/assert.js";
 import {
   changeVerdict,
-  hasStampOf,
+  hasMembershipOf,
   isForwarding,
   keepsLongLocks,
-  listsOn,
+  membershipsOn,
   longestValidityMs,
   meetsEveryQuorum,
   resolveChange,
   type ChangedServer,
   type FoundServer,
-} from "../protocol/list-change.js";
-import { listOf, stampOf, type List, type Stamp } from "../protocol/stamp.js";
+} from "../protocol/membership-change.js";
+import { membershipOf, toStored, type Membership, type StoredMembership } from "../protocol/membership.js";
 import { isStoredVoters } from "../protocol/stored-voters.js";
 import { quarantineMs } from "../protocol/validity.js";
-import type { Backend, StampReading } from "../store/backend.js";
+import type { Backend, MembershipReading } from "../store/backend.js";
 import { findLongLocks, type LongLock } from "./long-locks.js";
 
 /** Options for `locker.admin.changeServers`. */
@@ -108,14 +108,14 @@ export interface Server extends ChangedServer, Connection {}
 
 interface Connection {
   readonly endpoint: Endpoint;
-  readonly identity: StampReading["identity"];
+  readonly identity: MembershipReading["identity"];
   readonly fault: BackendError | undefined;
 }
 
 /** The new and the removed servers, and the stamp for the former. @internal */
 export interface Change {
   readonly servers: readonly Server[];
-  readonly next: Stamp;
+  readonly next: StoredMembership;
 }
 
 const OPTIONS = optionNames<ChangeServersOptions>({
@@ -142,14 +142,14 @@ export async function withServers<T>(
   use: (change: Change) => Promise<T>,
 ): Promise<T> {
   const backends = checkedOptions(options);
-  rejectStampless([...context.resolved.backends, ...backends]);
+  rejectUnableToStoreMembership([...context.resolved.backends, ...backends]);
   const removed = new LockerContext(
     { ...context.resolved, backends, logger: undefined },
     { system: context.system },
   );
   try {
     await Promise.all([context, removed].map((each) => awaitConnections(each, "all", options.signal)));
-    const next = stampOf(listOf(context.resolved.deployment));
+    const next = toStored(membershipOf(context.resolved.deployment));
     const found = await Promise.all([
       ...context.endpoints.map((endpoint) => readServer(context, { endpoint, isRemoved: false }, READ_ONLY)),
       ...removed.endpoints.map((endpoint) => readServer(context, { endpoint, isRemoved: true }, READ_ONLY)),
@@ -182,7 +182,7 @@ export async function preparedForWrites(
 
 function changeOf(
   found: readonly (FoundServer & Connection)[],
-  next: Stamp,
+  next: StoredMembership,
   { rename = false }: ChangeServersOptions,
 ): Change {
   return { servers: resolveChange(found, next, { isRenaming: rename }), next };
@@ -193,8 +193,10 @@ async function readServer(
   { endpoint, isRemoved }: Pick<Server, "endpoint" | "isRemoved">,
   how: { readonly readOnly: boolean },
 ): Promise<FoundServer & Connection> {
-  const answer = await query(context, endpoint, (session, requester) => session.readStamp(how, requester));
-  const server = { endpoint, address: stampedAddressOf(endpoint.backend), isRemoved };
+  const answer = await query(context, endpoint, (session, requester) =>
+    session.readMembership(how, requester),
+  );
+  const server = { endpoint, address: storedAddressOf(endpoint.backend), isRemoved };
   if (answer.kind === "reply") return { ...server, ...answer.reply, hasReplied: true, fault: undefined };
   return { ...server, ...SILENT, fault: answer.error };
 }
@@ -202,7 +204,7 @@ async function readServer(
 const READ_ONLY = { readOnly: true } as const;
 const SILENT = {
   hasReplied: false,
-  stamp: undefined,
+  membership: undefined,
   hasSameDurability: false,
   identity: undefined,
 } as const;
@@ -219,7 +221,7 @@ function checkedOptions(options: ChangeServersOptions): readonly Backend[] {
   return remove.map((backend: Backend, i) => checkBackend(`remove[${i}]`, backend));
 }
 
-function rejectStampless(backends: readonly Backend[]): void {
+function rejectUnableToStoreMembership(backends: readonly Backend[]): void {
   const { name } = backends.find(({ capabilities }) => capabilities.decidesAlone === true) ?? {};
   if (name === undefined) return;
   const message =
@@ -238,23 +240,24 @@ export async function planOf(
   const isNeeded = checkVerdict(change, options) === "ready";
   const pauseMs = isNeeded ? quarantineFor(context, longestValidityMs(servers, next)) : 0;
 
-  const lists = listsOn(servers);
+  const memberships = membershipsOn(servers);
   const changed = isNeeded ? servers.flatMap(({ hasReplied, endpoint }) => (hasReplied ? endpoint : [])) : [];
   const mayFreeLocks = isNeeded && !keepsLongLocks(servers, next);
   const { locks, listed } = await findLongLocks(context, mayFreeLocks ? changed : [], pauseMs);
   const complete = servers.filter(({ endpoint }) => listed.includes(endpoint));
-  const stampedFor = lists.filter((list) => !isForwarding(list));
-  const distinct = new Map(stampedFor.map(serverListOf).map((list) => [JSON.stringify(list), list]));
+  const ownMemberships = memberships.filter((each) => !isForwarding(each));
+  const distinct = new Map(ownMemberships.map(serverListOf).map((each) => [JSON.stringify(each), each]));
   return {
     from: [...distinct.values()],
     to: serverListOf(next),
-    isUpgrade: servers.some(({ stamp }) => stamp !== undefined && isStoredVoters(stamp)),
+    isUpgrade: servers.some(({ membership }) => membership !== undefined && isStoredVoters(membership)),
     isNeeded,
     pauseMs,
     snapshotting: await snapshottingAmong(context, changed),
     longLocks: locks,
     mayHideLongLocks:
-      mayFreeLocks && (lists.length === 0 || !lists.every((old) => meetsEveryQuorum(old, complete))),
+      mayFreeLocks &&
+      (memberships.length === 0 || !memberships.every((old) => meetsEveryQuorum(old, complete))),
   };
 }
 
@@ -315,8 +318,10 @@ function checkVerdict(
         `would go on locking. Choose another listId (--list-id) for the new backends, or see ${GUIDE}`;
       throw invalid("listId", "a new id", next.id, why);
     }
-    case "old-list-unknown": {
-      const blank = servers.filter((each) => each.isRemoved && each.hasReplied && each.stamp === undefined);
+    case "old-membership-unknown": {
+      const blank = servers.filter(
+        (each) => each.isRemoved && each.hasReplied && each.membership === undefined,
+      );
       const hints = blank.map(({ address }) => `; ${address} has no lock data, so check its prefix or table`);
       throw tooFewRemoved(
         `clients might still lock on the old servers${hints.join("")}`,
@@ -324,13 +329,13 @@ function checkVerdict(
         IF_STOPPED,
       );
     }
-    case "old-list-survives": {
+    case "old-membership-survives": {
       const { old } = verdict;
-      const stamped = servers
-        .filter(({ stamp }) => stamp?.id === old.id)
+      const names = servers
+        .filter(({ membership }) => membership?.id === old.id)
         .map(({ endpoint }) => endpoint.backend.name);
       const which = isForwarding(old) ? "that replaced" : "known to";
-      const why = `clients might still lock on the servers ${which} ${formatList(stamped)} (${old.servers.join(", ")}), because too few of them were reached`;
+      const why = `clients might still lock on the servers ${which} ${formatList(names)} (${old.servers.join(", ")}), because too few of them were reached`;
       const onCopies = isForwarding(old) ? [] : adviceOnCopies(old, servers);
       throw tooFewRemoved(why, IF_YOURS, ...onCopies, IF_FOREIGN);
     }
@@ -340,8 +345,8 @@ function checkVerdict(
 }
 
 /** Empty unless a server has the stamp of `old` at an address that `old` doesn't name. */
-function adviceOnCopies(old: List, servers: readonly Server[]): readonly string[] {
-  const moved = servers.filter((each) => hasStampOf(old, each) && !old.servers.includes(each.address));
+function adviceOnCopies(old: Membership, servers: readonly Server[]): readonly string[] {
+  const moved = servers.filter((each) => hasMembershipOf(old, each) && !old.servers.includes(each.address));
   const namesOf = (some: readonly Server[]): string =>
     formatList(some.map(({ endpoint }) => endpoint.backend.name));
   const unconfirmed = moved.filter(({ isRemoved, isRenamed }) => !isRemoved && !isRenamed);
@@ -388,9 +393,9 @@ function rejectDuplicates(servers: readonly Server[]): void {
 }
 
 /** Each stored voter has an id of its own, which no client can use. */
-function serverListOf(list: List): ServerList {
-  const { id, servers, quorum, maxValidityMs } = list;
-  return { id: isStoredVoters(list) ? "" : id, servers, quorum, maxValidityMs };
+function serverListOf(membership: Membership): ServerList {
+  const { id, servers, quorum, maxValidityMs } = membership;
+  return { id: isStoredVoters(membership) ? "" : id, servers, quorum, maxValidityMs };
 }
 
 /** @internal */

@@ -46,7 +46,7 @@ function peekUntilQuorum(context: LockerContext): Promise<unknown> {
     },
     patienceMs(answers) {
       const accepted = answers.filter((each) => each?.kind === "reply" && each.reply.kind !== "blank");
-      return accepted.length >= context.quorum || context.servers.seesOtherStamp ? DECIDED : Infinity;
+      return accepted.length >= context.quorum || context.servers.seesOtherMembership ? DECIDED : Infinity;
     },
     // A peek rejects only once the context is closed.
   }).catch(() => undefined);

@@ -107,9 +107,9 @@ export class LockerContext {
 
   /** Opens the backends. A part that gets `this` may only use the members that were set before it. */
   constructor(resolved: ResolvedOptions, { system, isOnTerminal = false, warnProcess }: Surroundings) {
-    const { list, maxValidityMs } = resolved.deployment;
+    const { list: membership, maxValidityMs } = resolved.deployment;
     this.resolved = resolved;
-    this.quorum = list.quorum;
+    this.quorum = membership.quorum;
     this.clockBounds = resolved.clockBounds;
     this.maxAttemptMs = maxAttemptMs(maxValidityMs);
     this.tryMs = Math.min(TRY_MS, maxValidityMs / 2);

@@ -3,25 +3,26 @@
  * `stored-voters.ts` for the versions before stamps.
  *
  * ```text
- * ql1 INCARNATION QUARANTINED_UNTIL QUARANTINE_MS STAMP [intact=NAME/TIME] [NEWER_FIELDS]
+ * ql1 INCARNATION QUARANTINED_UNTIL QUARANTINE_MS MEMBERSHIP [intact=NAME/TIME] [NEWER_FIELDS]
  * ```
  *
  * - INCARNATION is `D.[ORIGIN.][LOSSES.]ID`. D is the first letter of the durability. ORIGIN comes from the
  *   store, and may have dots of its own. ID is random, and ends in `-evicted` if an eviction has started the
  *   incarnation.
- * - STAMP is `blank`, or the three words `LIST_ID/DURABLE/QUORUM/MAX_VALIDITY_MS SERVERS FOUNDERS`. Servers
- *   and founders are separated by `;`, and `-` stands for none. FOUNDERS is `retired` for a retired stamp.
- * - In a retired stamp, LIST_ID is `none` if the server was blank (`list-change.ts`). It starts with `moved:`
- *   if SERVERS names the list that has replaced this server.
+ * - MEMBERSHIP is `blank`, or the three words `MEMBERSHIP_ID/DURABLE/QUORUM/MAX_VALIDITY_MS SERVERS
+ *   INITIAL_MEMBERS`. Servers and founders are separated by `;`, and `-` stands for none. INITIAL_MEMBERS is
+ *   `retired` for a retired stamp.
+ * - In a retired stamp, MEMBERSHIP_ID is `none` if the server was blank (`membership-change.ts`). It starts
+ *   with `moved:` if SERVERS names the list that has replaced this server.
  * - Two marks may stand among the founders, because every version copies those from stamp to stamp:
- *   `unvouched` (`stamp.ts`), and `kept-addresses`, which an earlier `change-servers` wrote and nothing
+ *   `unvouched` (`membership.ts`), and `kept-addresses`, which an earlier `change-servers` wrote and nothing
  *   reads.
  * - NAME is the end of the incarnation, and TIME is {@link Metadata.intactSinceMs}.
  *
  * Redis's scripts can't call this file, so two of them read the text themselves. `lua/read.lua` looks for
  * `blank` at the end, and `ql1 v.` at the start. `lua/run-batch.lua` repeats {@link isRecordOf}.
  */
-import type { Stamp } from "./stamp.js";
+import type { StoredMembership } from "./membership.js";
 import { parseStoredVoters } from "./stored-voters.js";
 
 /** Whether the store survives a restart, according to the clients' options. "off" disables the quarantine. */
@@ -42,7 +43,7 @@ export interface Metadata {
    */
   readonly quarantineMs: number;
   /** Undefined if the server is blank. It then votes for nobody, so it needs no quarantine yet. */
-  readonly stamp: Stamp | undefined;
+  readonly membership: StoredMembership | undefined;
   /**
    * Since when the server has kept every lock, in milliseconds since 1970. Only calls with a minimum hold
    * depend on it (`hold.ts`). Undefined if the server can't have lost any, or if an older version has written
@@ -86,29 +87,37 @@ const INTACT_NAME_LENGTH = 16;
 export const LIST_SEPARATOR = ";";
 
 export function formatMetadata(metadata: Metadata): string {
-  const { incarnation, quarantinedUntil, quarantineMs, stamp, intactSinceMs, newerFields } = metadata;
+  const { incarnation, quarantinedUntil, quarantineMs, membership, intactSinceMs, newerFields } = metadata;
   // Rounded up, since a quarantine may be longer but never shorter.
   const quarantine = `${Math.ceil(quarantinedUntil)} ${Math.floor(quarantineMs)}`;
-  const known = `${FORMAT} ${incarnation} ${quarantine} ${stamp === undefined ? BLANK : formatStamp(stamp)}`;
+  const known = `${FORMAT} ${incarnation} ${quarantine} ${membership === undefined ? BLANK : formatMembership(membership)}`;
   const name = incarnation.slice(-INTACT_NAME_LENGTH);
   const intact = intactSinceMs === undefined ? undefined : `intact=${name}/${Math.ceil(intactSinceMs)}`;
   return [known, intact, newerFields].filter((part) => part !== undefined).join(" ");
 }
 
-function formatStamp({ id, durable, quorum, maxValidityMs, servers, founders, isRetired }: Stamp): string {
+function formatMembership({
+  id,
+  durable,
+  quorum,
+  maxValidityMs,
+  servers,
+  initialMembers,
+  isRetired,
+}: StoredMembership): string {
   const join = (items: readonly string[]): string => items.join(LIST_SEPARATOR) || NOTHING;
-  return `${id}/${durable}/${quorum}/${maxValidityMs} ${join(servers)} ${isRetired ? RETIRED : join(founders)}`;
+  return `${id}/${durable}/${quorum}/${maxValidityMs} ${join(servers)} ${isRetired ? RETIRED : join(initialMembers)}`;
 }
 
 /** Returns undefined if the text isn't a metadata record in this format, or in the earlier one. */
 export function parseMetadata(text: string): Metadata | undefined {
-  const [, incarnation, quarantinedUntil, quarantineMs, stamp, appended] = TEXT.exec(text) ?? [];
-  if (incarnation === undefined || stamp === undefined) return parseStoredVoters(text);
+  const [, incarnation, quarantinedUntil, quarantineMs, membership, appended] = TEXT.exec(text) ?? [];
+  if (incarnation === undefined || membership === undefined) return parseStoredVoters(text);
   return {
     incarnation,
     quarantinedUntil: Number(quarantinedUntil),
     quarantineMs: Number(quarantineMs),
-    stamp: stamp === BLANK ? undefined : parseStamp(stamp),
+    membership: membership === BLANK ? undefined : parseMembership(membership),
     ...parseAppended(appended?.split(" ") ?? [], incarnation),
   };
 }
@@ -124,9 +133,9 @@ function parseAppended(
   };
 }
 
-function parseStamp(text: string): Stamp {
+function parseMembership(text: string): StoredMembership {
   const split = (items: string): readonly string[] => (items === NOTHING ? [] : items.split(LIST_SEPARATOR));
-  const [settings = "", servers = NOTHING, founders = NOTHING] = text.split(" ");
+  const [settings = "", servers = NOTHING, initialMembers = NOTHING] = text.split(" ");
   const [id = "", durable, quorum, maxValidityMs] = settings.split("/");
   return {
     id,
@@ -134,8 +143,8 @@ function parseStamp(text: string): Stamp {
     durable: Number(durable),
     quorum: Number(quorum),
     maxValidityMs: Number(maxValidityMs),
-    founders: founders === RETIRED ? [] : split(founders),
-    isRetired: founders === RETIRED,
+    initialMembers: initialMembers === RETIRED ? [] : split(initialMembers),
+    isRetired: initialMembers === RETIRED,
   };
 }
 

@@ -6,7 +6,7 @@
  * stamp that no client has: its id is the server's, and its servers are the voters' ids.
  */
 import { majority } from "./quorum.js";
-import { NO_LIST, type List, type Stamp } from "./stamp.js";
+import { NO_MEMBERSHIP, type Membership, type StoredMembership } from "./membership.js";
 
 /** `ql1 INCARNATION MAX_VALIDITY UNTIL VOTERS PENDING_VOTERS BALLOT SINCE`, and optional fields. */
 const TEXT = /^ql1 (\S+) (\d+) (\d+) (\S+) (\S+) \d+ \d+(?: \S+)*$/;
@@ -22,7 +22,7 @@ interface EarlierRecord {
   readonly incarnation: string;
   readonly quarantinedUntil: number;
   readonly quarantineMs: number;
-  readonly stamp: Stamp;
+  readonly membership: StoredMembership;
 }
 
 interface Voters {
@@ -37,12 +37,12 @@ export function parseStoredVoters(text: string): EarlierRecord | undefined {
   if (incarnation === undefined || !fields.every((each) => VOTERS.test(each) || NO_VOTERS.test(each)))
     return undefined;
 
-  const stamp = stampFor(fields.flatMap(votersIn), Number(maxValidityMs));
-  return { incarnation, quarantinedUntil: Number(quarantinedUntil), quarantineMs: 0, stamp };
+  const membership = membershipFor(fields.flatMap(votersIn), Number(maxValidityMs));
+  return { incarnation, quarantinedUntil: Number(quarantinedUntil), quarantineMs: 0, membership };
 }
 
 /** True if the list comes from such a record. It still does once `change-servers` has retired it. */
-export function isStoredVoters({ id }: List): boolean {
+export function isStoredVoters({ id }: Membership): boolean {
   return id.startsWith(ID_PREFIX);
 }
 
@@ -51,14 +51,14 @@ export function isStoredVoters({ id }: List): boolean {
  * ones. Suppose this server has the joint ABCDE with a quorum of four, while A, B and C still have ABC.
  * Retiring D and E would end the former, and not the latter. So the smallest of the quorums counts.
  */
-function stampFor(all: readonly Voters[], maxValidityMs: number): Stamp {
+function membershipFor(all: readonly Voters[], maxValidityMs: number): StoredMembership {
   return {
     id: all[0]?.self ?? ID_PREFIX,
     servers: [...new Set(all.flatMap(({ ids }) => ids))],
     durable: 0,
-    quorum: all.length === 0 ? NO_LIST : Math.min(...all.map(({ quorum }) => quorum)),
+    quorum: all.length === 0 ? NO_MEMBERSHIP : Math.min(...all.map(({ quorum }) => quorum)),
     maxValidityMs,
-    founders: [],
+    initialMembers: [],
     isRetired: false,
   };
 }

@@ -1,9 +1,18 @@
 /** Conformance: a backend only votes for clients that have its stamp. */
-import { listOf, stampOf } from "../../core/protocol/stamp.js";
+import { membershipOf, toStored } from "../../core/protocol/membership.js";
 import type { Deployment } from "../../core/store/backend.js";
 import { checkRejects, checkSame } from "./check.js";
 import { casesOf, type ConformanceCase } from "./case.js";
-import { ALICE, answer, blankBackend, BOB, casesOnStage, putInService, stamp, stageWith } from "./stage.js";
+import {
+  ALICE,
+  answer,
+  blankBackend,
+  BOB,
+  casesOnStage,
+  putInService,
+  setUpBackend,
+  stageWith,
+} from "./stage.js";
 
 const MISMATCH = "BACKEND_METADATA_MISMATCH";
 
@@ -65,11 +74,15 @@ export const metadataCases: readonly ConformanceCase[] = [
     },
     async "a change of servers takes effect in every open session, and keeps the locks"(stage, context) {
       const token = await stage.grant(ALICE);
-      const deployment = { ...context.deployment, list: LARGEST_LIST };
+      const deployment = { ...context.deployment, list: LARGEST_MEMBERSHIP };
       const other = await context.open(deployment);
-      await stamp({ deployment }, other, { skipsQuarantine: false });
+      await setUpBackend({ deployment }, other, { skipsQuarantine: false });
       const { kind, identity } = await other.status();
-      checkSame("the status", [kind, identity.stamp], ["quarantined", stampOf(listOf(deployment))]);
+      checkSame(
+        "the status",
+        [kind, identity.membership],
+        ["quarantined", toStored(membershipOf(deployment))],
+      );
       await checkRejects("the old holder's extend", MISMATCH, stage.extend(ALICE, { token }));
       await checkRejects(
         "an acquire with the old backends",
@@ -77,7 +90,7 @@ export const metadataCases: readonly ConformanceCase[] = [
         stageWith(context, stage.session).acquire(BOB),
       );
 
-      await stamp(context, stage.session, { skipsQuarantine: true });
+      await setUpBackend(context, stage.session, { skipsQuarantine: true });
       await checkRejects("a request with the other backends", MISMATCH, other.status());
       await stage.shows({ owner: ALICE });
     },
@@ -100,7 +113,11 @@ export const metadataCases: readonly ConformanceCase[] = [
       for (let peeks = 0; peeks < 2; peeks++) {
         const { kind, identity } = await answer(context, () => session.peek());
         checkSame("the peek", [kind, identity], ["blank", undefined]);
-        checkSame("the stored configuration", (await session.readStamp({ readOnly: true })).stamp, undefined);
+        checkSame(
+          "the stored configuration",
+          (await session.readMembership({ readOnly: true })).membership,
+          undefined,
+        );
         const { lock, counter } = await session.inspect(key);
         checkSame("the record", { lock, counter }, { lock: undefined, counter: 0n });
         await session.checkHealth();
@@ -114,7 +131,7 @@ export const metadataCases: readonly ConformanceCase[] = [
 ];
 
 /** The most backends that a locker accepts, with the longest addresses that a stamp stores. */
-const LARGEST_LIST: Deployment["list"] = {
+const LARGEST_MEMBERSHIP: Deployment["list"] = {
   id: "x".repeat(64),
   servers: Array.from({ length: 31 }, (_, i) => `${i}`.padEnd(213, "x")),
   durable: 31,

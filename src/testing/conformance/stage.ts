@@ -11,7 +11,7 @@ import type {
   Quarantined,
   ReleaseReply,
 } from "../../core/store/backend.js";
-import { listOf, stampOf } from "../../core/protocol/stamp.js";
+import { membershipOf, toStored } from "../../core/protocol/membership.js";
 import { check, checkSame, codeOf } from "./check.js";
 import { casesWith, type Cases, type ConformanceContext } from "./case.js";
 import { timeLimit, type InTime } from "./time-limit.js";
@@ -125,23 +125,26 @@ export function stageWith(
 /** Puts a backend into service, whatever it was before. */
 export async function putInService(context: ConformanceContext, session: BackendSession): Promise<void> {
   const { kind } = await answer(context, () => session.status());
-  if (kind !== "in-service") await stamp(context, session, { skipsQuarantine: true });
+  if (kind !== "in-service") await setUpBackend(context, session, { skipsQuarantine: true });
   checkSame("the status of a backend that has been set up", (await session.status()).kind, "in-service");
 }
 
 /** Replaces any stamp with that of the context's list. A session with other settings passes its own. */
-export async function stamp(
+export async function setUpBackend(
   { deployment }: Pick<ConformanceContext, "deployment">,
   session: BackendSession,
   { skipsQuarantine }: { readonly skipsQuarantine: boolean },
 ): Promise<void> {
-  const { identity } = await session.readStamp({ readOnly: false });
+  const { identity } = await session.readMembership({ readOnly: false });
   const write = {
     incarnation: identity?.incarnation ?? "",
-    stamp: stampOf(listOf(deployment)),
+    membership: toStored(membershipOf(deployment)),
     skipsQuarantine,
   };
-  check((await session.writeStamp(write)) !== undefined, "setting up the current incarnation must succeed");
+  check(
+    (await session.writeMembership(write)) !== undefined,
+    "setting up the current incarnation must succeed",
+  );
 }
 
 const MAX_RECONNECT_MS = 10_000;
@@ -190,7 +193,7 @@ export async function wipedBackend(
   overrides?: Partial<Deployment>,
 ): Promise<Quarantined & { readonly session: BackendSession }> {
   const { session } = await blankBackend(context, overrides);
-  await stamp(context, session, { skipsQuarantine: false });
+  await setUpBackend(context, session, { skipsQuarantine: false });
   return { session, ...(await quarantineOf(session)) };
 }
 

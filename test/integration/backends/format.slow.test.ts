@@ -7,8 +7,8 @@ import { readFile } from "node:fs/promises";
 import { expect } from "vitest";
 import { parse } from "yaml";
 import { nameWithoutKind } from "../../../src/core/errors/backend-name.js";
-import { resolveList } from "../../../src/core/options/list.js";
-import { listOf, stampOf } from "../../../src/core/protocol/stamp.js";
+import { resolveMembership } from "../../../src/core/options/membership.js";
+import { membershipOf, toStored } from "../../../src/core/protocol/membership.js";
 import { withServer } from "../../../src/core/store/address.js";
 import { openSession } from "../../../src/core/session/session.js";
 import { acquire, DEPLOYMENT, eventually, expectFault, grant, test } from "../../support/kit.js";
@@ -28,13 +28,13 @@ const OLDER_SAMPLES: Readonly<Record<string, readonly string[]>> = {
 
 function itKeepsItsFormat(store: StoreOfKind): void {
   test("writes exactly what its sample shows", async ({ after }) => {
-    const { sample, raw, backend, address, stamp, session, counter, mask } = await setUp(store, after);
+    const { sample, raw, backend, address, membership, session, counter, mask } = await setUp(store, after);
     // The id of a list of several servers is a hash of these.
     expect(withServer(backend.address, nameWithoutKind(backend))).toBe(address);
 
     await eventually("the table exists", () => session.status());
     const { incarnation } = (await session.status()).identity;
-    await session.writeStamp({ incarnation, stamp, skipsQuarantine: true });
+    await session.writeMembership({ incarnation, membership, skipsQuarantine: true });
     await grant(session, "held", { owner: OWNER, ttlMs: HOUR_MS });
     await session.raiseCounter("counted", BigInt(counter));
     await raw.guard?.setUp?.();
@@ -115,9 +115,12 @@ async function setUp(store: StoreOfKind, after: After, sampleName: string = stor
   const raw = await openRaw(server, after);
 
   const backend = store.fromUrl?.(server.url, after) ?? expect.fail("the store has no fromUrl");
-  const list = resolveList([backend], { listId: undefined, quorum: 1, restartGuard: "on" });
-  const stamp = stampOf(listOf({ ...SETTINGS, list }), ["f00d", "cafe"]);
-  const session = openSession(backend, { ...SETTINGS, list }, { newId: () => "c0ffee" });
+  const deployment = {
+    ...SETTINGS,
+    list: resolveMembership([backend], { listId: undefined, quorum: 1, restartGuard: "on" }),
+  };
+  const membership = toStored(membershipOf(deployment), ["f00d", "cafe"]);
+  const session = openSession(backend, deployment, { newId: () => "c0ffee" });
   after(() => session.close());
 
   const { data: sample, ...parsed } = (await readSample(sampleName)) as {
@@ -129,7 +132,16 @@ async function setUp(store: StoreOfKind, after: After, sampleName: string = stor
   const nowMs = Date.now();
   // Ahead of the clock, so that the next token depends on it.
   const counter = (nowMs + 2 * HOUR_MS) * 1_000;
-  return { sample, raw, backend, address, stamp, session, counter, ...placeholdersOf(raw, server, nowMs) };
+  return {
+    sample,
+    raw,
+    backend,
+    address,
+    membership,
+    session,
+    counter,
+    ...placeholdersOf(raw, server, nowMs),
+  };
 }
 
 async function readSample(name: string): Promise<unknown> {

@@ -1,7 +1,7 @@
 // Conclusions of `check` that are hard to provoke with real servers.
 import { expect, test } from "vitest";
 import type { Deployment, Finding, PeekReply, StatusReply } from "../../../src/core/store/backend.js";
-import { listOf, stampOf } from "../../../src/core/protocol/stamp.js";
+import { membershipOf, toStored } from "../../../src/core/protocol/membership.js";
 import { unread } from "../../../src/backends/shared/findings.js";
 import { BackendError } from "../../../src/core/errors/errors.js";
 import { checkReportText } from "../../../src/operator/cli/check/report.js";
@@ -25,7 +25,7 @@ const DEPLOYMENT: Deployment = {
 const ALONE: Deployment = { ...DEPLOYMENT, list: { ...DEPLOYMENT.list, quorum: 1 } };
 const IN_SERVICE: StatusReply = {
   kind: "in-service",
-  identity: { serverId: "s", incarnation: "i", stamp: stampOf(listOf(DEPLOYMENT)) },
+  identity: { serverId: "s", incarnation: "i", membership: toStored(membershipOf(DEPLOYMENT)) },
 };
 
 interface How {
@@ -88,13 +88,13 @@ test.each([
 });
 
 test.each([
-  { founders: ["a", "b", "c"], isAdvised: false },
-  { founders: ["a", "b", "c", "unvouched"], isAdvised: true },
+  { initialMembers: ["a", "b", "c"], isAdvised: false },
+  { initialMembers: ["a", "b", "c", "unvouched"], isAdvised: true },
 ])(
-  "--assume-new is advised for servers that were founded by $founders: $isAdvised",
-  ({ founders, isAdvised }) => {
-    const stamp = stampOf(listOf(DEPLOYMENT), founders);
-    const status = { ...IN_SERVICE, identity: { ...IN_SERVICE.identity, stamp } };
+  "--assume-new is advised for servers that have the initial members $initialMembers: $isAdvised",
+  ({ initialMembers, isAdvised }) => {
+    const membership = toStored(membershipOf(DEPLOYMENT), initialMembers);
+    const status = { ...IN_SERVICE, identity: { ...IN_SERVICE.identity, membership } };
     const restarted = ["b", "c"].map((name) => seen(name, { intactMs: 60_000 }));
     const { overall } = diagnosed(seen("a", { status, intactMs: 60_000 }), ...restarted);
     const { remedy } = overall.find(({ topic }) => topic === "min-hold") ?? {};

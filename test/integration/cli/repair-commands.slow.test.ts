@@ -136,7 +136,7 @@ await describeWithServer("redis-7", "release, raise-token, init and quarantine",
         /^quorum-lock: [^\n]*set up for maxValidityMs 30000[^\n]*Give this client the stored settings[^\n]*\n$/,
       );
     }
-    const listId = parseMetadata(String(await servers[0]?.cli("GET", "ql:meta")))?.stamp?.id ?? "";
+    const listId = parseMetadata(String(await servers[0]?.cli("GET", "ql:meta")))?.membership?.id ?? "";
     const duplicate = cli([
       "inspect",
       "k",

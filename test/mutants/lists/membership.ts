@@ -2,14 +2,14 @@
 import type { Incident } from "../../simulation/restart-world.js";
 import { byProperty, bySimulation, byTest, edit, type Bug, type Catcher } from "../bug.js";
 
-const STAMP = "src/core/protocol/stamp";
+const MEMBERSHIP = "src/core/protocol/membership";
 const METADATA = "src/core/protocol/metadata";
 const SERVERS = "src/core/locker/servers/servers";
 const EXTEND = "src/core/locker/vote/extend";
 const SURVEY = "src/core/locker/servers/survey";
 const CHANGE_SERVERS = "src/core/admin/change-servers";
-const LIST_CHANGE = "src/core/protocol/list-change";
-const LIST = "src/core/options/list";
+const MEMBERSHIP_CHANGE = "src/core/protocol/membership-change";
+const MEMBERSHIP_OPTIONS = "src/core/options/membership";
 const SESSION_METADATA = "src/core/session/session-metadata";
 
 const TWO_HOLDERS = "the lock has two holders";
@@ -26,7 +26,7 @@ function byIncident(incident: Incident, harm: string): Catcher {
 export const MEMBERSHIP_BUGS: readonly Bug[] = [
   {
     name: "servers that have just restarted count as new",
-    edits: [edit(STAMP, "isInit || durable.length > 0", "true")],
+    edits: [edit(MEMBERSHIP, "isInit || durable.length > 0", "true")],
     caughtBy: bySimulation("empty-restarts", ["exclusion"]),
   },
   {
@@ -67,12 +67,12 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
   },
   {
     name: "a backend with another stamp votes",
-    edits: [edit(METADATA, "stamp.isRetired || !isSameList(stamp, list) ||", "")],
+    edits: [edit(METADATA, "stored.isRetired || !isSameMembership(stored, membership) ||", "")],
     caughtBy: bySimulation("changing-servers", ["exclusion"]),
   },
   {
     name: "without the rule that a server only votes for clients with its stamp",
-    edits: [edit(METADATA, "stamp.isRetired || !isSameList(stamp, list) ||", "")],
+    edits: [edit(METADATA, "stored.isRetired || !isSameMembership(stored, membership) ||", "")],
     caughtBy: byIncident(
       "clients have a subset, a superset, other servers or another maxValidityMs",
       TWO_HOLDERS,
@@ -80,17 +80,17 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
   },
   {
     name: "without the rule that a new stamp starts a quarantine",
-    edits: [edit(STAMP, "naming !== undefined", "true")],
+    edits: [edit(MEMBERSHIP, "naming !== undefined", "true")],
     caughtBy: byIncident("a majority loses its data under a frozen or partitioned holder", TWO_HOLDERS),
   },
   {
     name: "without the rule that init skips no quarantine on a list that is in use",
-    edits: [edit(STAMP, "naming !== undefined", "naming !== undefined || isInit")],
+    edits: [edit(MEMBERSHIP, "naming !== undefined", "naming !== undefined || isInit")],
     caughtBy: byIncident("a hook runs init after a majority has restarted", TWO_HOLDERS),
   },
   {
     name: "without the rule that a client that sees another stamp stops locking",
-    edits: [edit(SERVERS, "if (otherStamp !== undefined) return", "if (false) return")],
+    edits: [edit(SERVERS, "if (otherMembership !== undefined) return", "if (false) return")],
     caughtBy: byIncident(
       "a wrong list takes a restarted server, until an operator repairs it",
       "instead of DEPLOYMENT_MISMATCH",
@@ -99,8 +99,8 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
   {
     name: "without the rule that a client that sees another stamp stops extending",
     edits: [
-      edit(EXTEND, "if (servers.seesOtherStamp)", "if (false)"),
-      edit(EXTEND, "servers.seesOtherStamp ?", "false ?"),
+      edit(EXTEND, "if (servers.seesOtherMembership)", "if (false)"),
+      edit(EXTEND, "servers.seesOtherMembership ?", "false ?"),
     ],
     caughtBy: byIncident(
       "a change retires only one server, under a holder",
@@ -109,7 +109,7 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
   },
   {
     name: "without the rule that a client that sees another list's stamp ends its leases",
-    edits: [edit(SERVERS, "this.#onRivalStamp?.();", ";")],
+    edits: [edit(SERVERS, "this.#onRivalMembership?.();", ";")],
     caughtBy: byIncident(
       "a wrong list takes a restarted server and its lock, and the right list learns of it late",
       TWO_HOLDERS,
@@ -118,9 +118,9 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
   {
     name: "without the rule that a client that sees another stamp stops stamping",
     edits: [
-      edit(STAMP, 'seen.some(({ kind }) => kind === "other")', "false"),
+      edit(MEMBERSHIP, 'seen.some(({ kind }) => kind === "other")', "false"),
       edit(SURVEY, "if (client.problem() !== undefined) return;", ""),
-      edit(SURVEY, "|| round.answers.some(isOtherStamp)", ""),
+      edit(SURVEY, "|| round.answers.some(isOtherMembership)", ""),
       edit(SERVERS, "this.remembered = undefined;", ""),
     ],
     caughtBy: byIncident("a server restarts under a client that a change has left behind", REFUSED),
@@ -132,7 +132,7 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
   },
   {
     name: "without the rule that a client remembers its stamp",
-    edits: [edit(STAMP, ".concat(remembered ?? [])", "")],
+    edits: [edit(MEMBERSHIP, ".concat(remembered ?? [])", "")],
     caughtBy: byIncident(
       "two servers restart under a running client, while the third stays down",
       "NoQuorumError",
@@ -140,7 +140,7 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
   },
   {
     name: "without the rule that the first stamp needs all servers to be blank",
-    edits: [edit(STAMP, "blank.length < seen.length", "blank.length < list.quorum")],
+    edits: [edit(MEMBERSHIP, "blank.length < seen.length", "blank.length < membership.quorum")],
     caughtBy: byIncident(
       "a wrong list starts while the one server that would refuse it is silent",
       TWO_HOLDERS,
@@ -148,7 +148,7 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
   },
   {
     name: "without the rule that the first stamp needs two reads",
-    edits: [edit(STAMP, "!blank.every(isUnchanged)", "false")],
+    edits: [edit(MEMBERSHIP, "!blank.every(isUnchanged)", "false")],
     caughtBy: byIncident(
       "a slow first client reads one server before a lock is lost, and the others afterwards",
       TWO_HOLDERS,
@@ -156,12 +156,12 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
   },
   {
     name: "without the rule that the durable servers are stamped first",
-    edits: [edit(STAMP, "(durable.length > 0 ? durable : blank)", "blank")],
+    edits: [edit(MEMBERSHIP, "(durable.length > 0 ? durable : blank)", "blank")],
     caughtBy: byIncident("the durable server misses its stamp, and the others restart", TWO_HOLDERS),
   },
   {
     name: "without the rule that founders skip the quarantine",
-    edits: [edit(STAMP, "stampOf(list, founders)", "stampOf(list)")],
+    edits: [edit(MEMBERSHIP, "toStored(membership, initialMembers)", "toStored(membership)")],
     caughtBy: byIncident(
       "the first client dies after it has stamped the durable server",
       "locking paused for too long",
@@ -169,12 +169,12 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
   },
   {
     name: "without the rule that only founders skip the quarantine",
-    edits: [edit(STAMP, "founders.includes(incarnation)", "founders.length > 0")],
+    edits: [edit(MEMBERSHIP, "initialMembers.includes(incarnation)", "initialMembers.length > 0")],
     caughtBy: byIncident("a majority loses its data under a frozen or partitioned holder", TWO_HOLDERS),
   },
   {
     name: "without the rule that servers that have all just restarted are no founders",
-    edits: [edit(STAMP, "isInit || durable.length > 0", "true")],
+    edits: [edit(MEMBERSHIP, "isInit || durable.length > 0", "true")],
     caughtBy: byIncident("all servers restart under a frozen or partitioned holder", TWO_HOLDERS),
   },
   {
@@ -188,12 +188,14 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
   },
   {
     name: "without the rule that a change retires so many servers that the rest is no quorum",
-    edits: [edit(LIST_CHANGE, "old.servers.length - reached.length < old.quorum", "reached.length > 0")],
+    edits: [
+      edit(MEMBERSHIP_CHANGE, "old.servers.length - reached.length < old.quorum", "reached.length > 0"),
+    ],
     caughtBy: byIncident("a change leaves out a quorum of the old list", TWO_HOLDERS),
   },
   {
     name: "without the rule that only the stored voters count for a takeover",
-    edits: [edit(LIST_CHANGE, "&& !isStoredVoters(old)", "")],
+    edits: [edit(MEMBERSHIP_CHANGE, "&& !isStoredVoters(old)", "")],
     caughtBy: byIncident(
       "a takeover only reaches a server that was removed from the stored voters",
       TWO_HOLDERS,
@@ -208,12 +210,12 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
   },
   {
     name: "without the rule that a change stamps a server that has become blank",
-    edits: [edit(CHANGE_SERVERS, "found.stamp === undefined || votesFor(next, found)", "false")],
+    edits: [edit(CHANGE_SERVERS, "found.membership === undefined || votesFor(next, found)", "false")],
     caughtBy: byIncident("a change retires and stamps a server that keeps losing its record", "run it again"),
   },
   {
     name: "without the rule that a change stops if an old stamp has come back",
-    edits: [edit(CHANGE_SERVERS, "found.stamp === undefined || votesFor(next, found)", "true")],
+    edits: [edit(CHANGE_SERVERS, "found.membership === undefined || votesFor(next, found)", "true")],
     caughtBy: byIncident(
       "a backup brings the old stamp back while a change waits for the old leases",
       TWO_HOLDERS,
@@ -221,12 +223,12 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
   },
   {
     name: "without the rule that a stamp at another address only counts if its server is removed or renamed",
-    edits: [edit(LIST_CHANGE, "(isRemoved || isRenamed) &&", "")],
+    edits: [edit(MEMBERSHIP_CHANGE, "(isRemoved || isRenamed) &&", "")],
     caughtBy: byIncident("a change moves to copies that nothing gives away", TWO_HOLDERS),
   },
   {
     name: "without the rule that a server that may be a copy can't be renamed",
-    edits: [edit(LIST_CHANGE, "&& !mayBeCopy", "")],
+    edits: [edit(MEMBERSHIP_CHANGE, "&& !mayBeCopy", "")],
     caughtBy: byIncident(
       "a change renames servers that were loaded from backups of the old ones",
       TWO_HOLDERS,
@@ -249,7 +251,7 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
   },
   {
     name: "without the rule that a removed server names the list that has replaced it",
-    edits: [edit(LIST_CHANGE, "return { ...next, id,", "return { ...(server.stamp ?? next),")],
+    edits: [edit(MEMBERSHIP_CHANGE, "return { ...next, id,", "return { ...(server.membership ?? next),")],
     caughtBy: byIncident(
       "a change moves back to the removed servers, and forgets those that replaced them",
       TWO_HOLDERS,
@@ -257,7 +259,7 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
   },
   {
     name: "without the rule that a removed server doesn't count for the list that has replaced it",
-    edits: [edit(LIST_CHANGE, "if (isForwarding(old)) return false;", "")],
+    edits: [edit(MEMBERSHIP_CHANGE, "if (isForwarding(old)) return false;", "")],
     caughtBy: byIncident(
       "a change moves back to the removed servers, and forgets those that replaced them",
       TWO_HOLDERS,
@@ -265,7 +267,7 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
   },
   {
     name: "without the rule that a copy of the only server needs a new stamp",
-    edits: [edit(LIST_CHANGE, "isOwn: hasNewList &&", "isOwn:")],
+    edits: [edit(MEMBERSHIP_CHANGE, "isOwn: hasNewMembership &&", "isOwn:")],
     caughtBy: byIncident(
       "a move to a copy of the only server is interrupted once the original is retired",
       TWO_HOLDERS,
@@ -273,7 +275,7 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
   },
   {
     name: "without the rule that one lone server doesn't count for another",
-    edits: [edit(LIST_CHANGE, "old.servers.length > 1 || hasSameServers(stamp, old)", "true")],
+    edits: [edit(MEMBERSHIP_CHANGE, "old.servers.length > 1 || hasSameServers(membership, old)", "true")],
     caughtBy: byIncident(
       "a move to a copy of the only server removes another lone server instead",
       TWO_HOLDERS,
@@ -281,7 +283,7 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
   },
   {
     name: "without the rule that a renamed server still counts once it has its new stamp",
-    edits: [edit(LIST_CHANGE, "isRenamed && hasNewList && old.isRetired", "false")],
+    edits: [edit(MEMBERSHIP_CHANGE, "isRenamed && hasNewMembership && old.isRetired", "false")],
     caughtBy: byIncident(
       "a rename is interrupted when all servers but one have their new stamp",
       "too few of them were reached",
@@ -289,7 +291,7 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
   },
   {
     name: "without the rule that a change reaches every new server",
-    edits: [edit(LIST_CHANGE, "!isRemoved && !hasReplied", "false")],
+    edits: [edit(MEMBERSHIP_CHANGE, "!isRemoved && !hasReplied", "false")],
     caughtBy: byIncident("a change misses a server that both lists have", REFUSED),
   },
   {
@@ -314,7 +316,7 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
   },
   {
     name: "without the rule that a change needs a stamp that names the old list",
-    edits: [edit(LIST_CHANGE, "if (isOldListUnknown(servers, lists))", "if (false)")],
+    edits: [edit(MEMBERSHIP_CHANGE, "if (isOldMembershipUnknown(servers, memberships))", "if (false)")],
     caughtBy: byIncident("a change reaches none of the old servers", TWO_HOLDERS),
   },
   {
@@ -324,7 +326,7 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
   },
   {
     name: "without the rule that the stamp of a lone server leaves out its address",
-    edits: [edit(LIST, "backends.length === 1", "false")],
+    edits: [edit(MEMBERSHIP_OPTIONS, "backends.length === 1", "false")],
     caughtBy: byIncident("a host reaches the only server through a tunnel", REFUSED),
   },
   {
@@ -334,7 +336,7 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
   },
   {
     name: "without the rule that founders must all be intact",
-    edits: [edit(STAMP, "all.every(({ isIntact })", "all.some(({ isIntact })")],
+    edits: [edit(MEMBERSHIP, "all.every(({ isIntact })", "all.some(({ isIntact })")],
     caughtBy: byIncident(
       "the stamped servers restart, while the third has been blank all along",
       TWO_HOLDERS,
@@ -347,12 +349,12 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
   },
   {
     name: "without the rule that listId replaces the hash of the addresses",
-    edits: [edit(LIST, "listId ?? defaultIdOf", "defaultIdOf")],
+    edits: [edit(MEMBERSHIP_OPTIONS, "listId ?? defaultIdOf", "defaultIdOf")],
     caughtBy: byIncident("a host with other names for the servers pins the id", REFUSED),
   },
   {
     name: "without the rule that a change demands a new listId",
-    edits: [edit(LIST_CHANGE, "if (sameId !== undefined)", "if (false)")],
+    edits: [edit(MEMBERSHIP_CHANGE, "if (sameId !== undefined)", "if (false)")],
     caughtBy: byIncident("a change swaps a silent server, and keeps the pinned id", TWO_HOLDERS),
   },
   {
@@ -378,7 +380,7 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
   },
   {
     name: "without the rule that only init or a durable server exempts new servers",
-    edits: [edit(STAMP, "!founders.includes(UNVOUCHED)", "true")],
+    edits: [edit(MEMBERSHIP, "!initialMembers.includes(UNVOUCHED)", "true")],
     caughtBy: byIncident("all servers restart during a hold, and pass for new by the next try", RAN_TWICE),
   },
   {
@@ -482,7 +484,7 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
   },
   {
     name: "a server votes for any list",
-    edits: [edit(METADATA, "!isSameList(stamp, list)", "false")],
-    caughtBy: byProperty("a wrong list is refused", "test/simulation/properties/lists.test.ts"),
+    edits: [edit(METADATA, "!isSameMembership(stored, membership)", "false")],
+    caughtBy: byProperty("a wrong list is refused", "test/simulation/properties/memberships.test.ts"),
   },
 ];

@@ -558,7 +558,7 @@ export const PROTOCOL_BUGS: readonly Bug[] = [
         "mayRestoreLocks({ ...status, quarantineMs: this.deployment.quarantineMs },",
       ),
     ],
-    caughtBy: byTest("test/unit/core/locker/servers/stamps.test.ts", "restore a lock any sooner"),
+    caughtBy: byTest("test/unit/core/locker/servers/membership.test.ts", "restore a lock any sooner"),
   },
   {
     name: "a lock is copied late although one of its voters is durable",

@@ -1,6 +1,6 @@
 /** The example adapter: the conformance list, and a quorum of it. */
 import { describe, expect, test } from "vitest";
-import { listOf, stampOf } from "../../../src/core/protocol/stamp.js";
+import { membershipOf, toStored } from "../../../src/core/protocol/membership.js";
 import { openSession } from "../../../src/core/session/session.js";
 import { createLocker } from "../../../src/core/api/create-locker.js";
 import { objectStore } from "../../../examples/backends/object-store.js";
@@ -52,7 +52,11 @@ describe("the example adapter over object stores", () => {
       const backend = objectStore(server.url);
       const [session, operator] = [openSession(backend, DEPLOYMENT), openSession(backend, DEPLOYMENT)];
       const { incarnation } = (await session.status()).identity;
-      await session.writeStamp({ incarnation, stamp: stampOf(listOf(DEPLOYMENT)), skipsQuarantine: true });
+      await session.writeMembership({
+        incarnation,
+        membership: toStored(membershipOf(DEPLOYMENT)),
+        skipsQuarantine: true,
+      });
       server.holdUp(() => operator.quarantine());
       const proposal = BigInt(Date.now()) * 1000n;
       const reply = await session.acquire({ key: "k", owner: "o", ttlMs: 10_000, proposal });

@@ -1,11 +1,11 @@
 /** What the stamp rules promise, as questions about one state. */
 import { expect, test } from "vitest";
-import { changeVerdict, resolveChange } from "../../../src/core/protocol/list-change.js";
+import { changeVerdict, resolveChange } from "../../../src/core/protocol/membership-change.js";
 import {
   changedServers,
-  listOf,
+  membershipOf,
   search,
-  foundStampOf,
+  foundMembershipOf,
   votersOf,
   writesOf,
   type Bounds,
@@ -13,25 +13,25 @@ import {
 } from "./search.js";
 
 export function hasTwoHolders(world: World, bounds: Bounds): boolean {
-  const lists = world.running.map((list) => listOf(list, bounds));
-  return world.isHeld && lists.some((list) => votersOf(world, list).length >= list.quorum);
+  const memberships = world.running.map((members) => membershipOf(members, bounds));
+  return world.isHeld && memberships.some((each) => votersOf(world, each).length >= each.quorum);
 }
 
 /** While all lists agree, a new client that hears every server must make progress with the blank ones. */
 function needsOperator(world: World, bounds: Bounds): boolean {
-  const { list } = bounds;
+  const { members } = bounds;
   if (world.running.length > 1 || world.hasChangeBegun) return false;
-  const seen = list.split("").map((name) => foundStampOf(world, bounds, list, name));
-  const writes = writesOf(world, bounds, { list, remembers: false, previous: seen }, seen);
+  const seen = members.split("").map((name) => foundMembershipOf(world, bounds, members, name));
+  const writes = writesOf(world, bounds, { members, remembers: false, previous: seen }, seen);
   return seen.some(({ kind }) => kind === "blank") && (writes === "read-again" || writes.length === 0);
 }
 
 /** A removed server that is blank may need the operator's confirmation, once no stamp names it. */
 function cannotRepeatChange(world: World, bounds: Bounds): boolean {
   const servers = changedServers(world, bounds, []);
-  const removesBlank = servers.some(({ isRemoved, stamp }) => isRemoved && stamp === undefined);
+  const removesBlank = servers.some(({ isRemoved, membership }) => isRemoved && membership === undefined);
   if (!world.hasChangeBegun || removesBlank) return false;
-  const next = listOf(bounds.changeTo ?? "", bounds);
+  const next = membershipOf(bounds.changeTo ?? "", bounds);
   const { kind } = changeVerdict(servers, next, { othersAreStopped: false });
   return kind !== "ready" && kind !== "unchanged";
 }
@@ -40,12 +40,12 @@ function cannotRepeatChange(world: World, bounds: Bounds): boolean {
 function mayMoveBack(world: World, bounds: Bounds, reached: readonly string[], isRenaming: boolean): boolean {
   const found = reached.map((address) => ({
     address,
-    isRemoved: !bounds.list.includes(address),
+    isRemoved: !bounds.members.includes(address),
     hasReplied: true,
-    stamp: world.servers[address]?.stamp,
+    membership: world.servers[address]?.membership,
     hasSameDurability: true,
   }));
-  const first = listOf(bounds.list, bounds);
+  const first = membershipOf(bounds.members, bounds);
   const { kind } = changeVerdict(resolveChange(found, first, { isRenaming }), first, {
     othersAreStopped: false,
   });
@@ -56,16 +56,16 @@ function mayMoveBack(world: World, bounds: Bounds, reached: readonly string[], i
  * An operator moves back, and forgets `--remove`. Assumption A6 excepts a loss of data, and a change that was
  * interrupted before it had stamped the servers that both lists share.
  */
-function leavesNewListRunning(world: World, bounds: Bounds): boolean {
-  const { list, changeTo, isRenaming = false } = bounds;
+function leavesNewMembershipRunning(world: World, bounds: Bounds): boolean {
+  const { members, changeTo, isRenaming = false } = bounds;
   if (changeTo === undefined || isRenaming || world.losses > 0) return false;
-  const shared = list.split("").filter((name) => changeTo.includes(name));
-  if (shared.some((name) => world.servers[name]?.stamp?.isRetired === true)) return false;
+  const shared = members.split("").filter((name) => changeTo.includes(name));
+  if (shared.some((name) => world.servers[name]?.membership?.isRetired === true)) return false;
 
-  const next = listOf(changeTo, bounds);
-  const unreached = votersOf(world, next).filter((name) => !list.includes(name));
+  const next = membershipOf(changeTo, bounds);
+  const unreached = votersOf(world, next).filter((name) => !members.includes(name));
   if (!world.running.includes(changeTo) || unreached.length < next.quorum) return false;
-  return [false, true].some((renames) => mayMoveBack(world, bounds, list.split(""), renames));
+  return [false, true].some((renames) => mayMoveBack(world, bounds, members.split(""), renames));
 }
 
 /**
@@ -74,7 +74,7 @@ function leavesNewListRunning(world: World, bounds: Bounds): boolean {
  */
 function cannotMoveBack(world: World, bounds: Bounds): boolean {
   const names = Object.keys(world.servers);
-  const hasBlank = Object.values(world.servers).some(({ stamp }) => stamp === undefined);
+  const hasBlank = Object.values(world.servers).some(({ membership }) => membership === undefined);
   if (!world.hasChangeBegun || hasBlank || bounds.isRenaming === true || bounds.copies !== undefined)
     return false;
   return !mayMoveBack(world, bounds, names, false);
@@ -84,7 +84,7 @@ const PROMISES = {
   "two holders": hasTwoHolders,
   "a restart needs an operator": needsOperator,
   "a change can't be repeated": cannotRepeatChange,
-  "a move back leaves the new list running": leavesNewListRunning,
+  "a move back leaves the new list running": leavesNewMembershipRunning,
   "a change can't be undone": cannotMoveBack,
 };
 

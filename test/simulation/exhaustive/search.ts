@@ -1,6 +1,6 @@
 /**
  * A breadth-first search through every history of a small world, in which the shipped functions of
- * `protocol/stamp.ts` and `protocol/list-change.ts` make every decision.
+ * `protocol/membership.ts` and `protocol/membership-change.ts` make every decision.
  *
  * Time is left out. One lease is won at any moment and then stays valid, so only a quarantine that starts
  * after that moment bars a server. A client may miss any server, and stop after any write.
@@ -11,22 +11,22 @@ import {
   resolveChange,
   retired,
   type ChangedServer,
-} from "../../../src/core/protocol/list-change.js";
+} from "../../../src/core/protocol/membership-change.js";
 import { majority } from "../../../src/core/protocol/quorum.js";
 import {
-  isSameList,
-  stampOf,
-  stampsToWrite,
-  type List,
-  type FoundStamp,
-  type Stamp,
-} from "../../../src/core/protocol/stamp.js";
+  isSameMembership,
+  toStored,
+  membershipsToWrite,
+  type Membership,
+  type FoundMembership,
+  type StoredMembership,
+} from "../../../src/core/protocol/membership.js";
 
 /** Servers are letters, and a list is a word such as "ABC". In `changeTo`, "a" is another address of A. */
 export interface Bounds {
-  readonly list: string;
+  readonly members: string;
   readonly durable?: string;
-  /** A wrong list, which is deployed once `list` is in use. */
+  /** A wrong list, which is deployed once `members` is in use. */
   readonly wrong?: string;
   /** The list of `change-servers`, which may be interrupted and repeated any number of times. */
   readonly changeTo?: string;
@@ -37,7 +37,7 @@ export interface Bounds {
    * they are copies, and the operator may forget `--remove`.
    */
   readonly copies?: Readonly<Record<string, string>>;
-  /** How many servers of `list` may lose their data once there is a second list. Default 0. */
+  /** How many servers of `members` may lose their data once there is a second list. Default 0. */
   readonly losses?: number;
   /** One client reads one server at a time, and its writes may be delayed for any time. */
   readonly hasSlowClient?: boolean;
@@ -46,7 +46,7 @@ export interface Bounds {
 }
 
 interface Server {
-  readonly stamp?: Stamp | undefined;
+  readonly membership?: StoredMembership | undefined;
   readonly hasLock?: boolean;
   readonly isBarred?: boolean;
   /** It is blank, and has lost its data since the lease began. */
@@ -56,15 +56,15 @@ interface Server {
 /** An incarnation is the server's letter for as long as it lasts, and `renamed` afterwards. */
 interface Write {
   readonly server: string;
-  readonly stamp: Stamp;
+  readonly membership: StoredMembership;
   readonly skipsQuarantine: boolean;
 }
 
 interface SlowClient {
-  readonly list: string;
+  readonly members: string;
   readonly remembers: boolean;
-  readonly previous: readonly FoundStamp[];
-  readonly seen: readonly (FoundStamp | null)[];
+  readonly previous: readonly FoundMembership[];
+  readonly seen: readonly (FoundMembership | null)[];
 }
 
 export interface World {
@@ -73,7 +73,7 @@ export interface World {
   /** The lists whose clients are running. */
   readonly running: readonly string[];
   /** By list, a stamp with all founders that any client may remember. */
-  readonly remembered: Readonly<Record<string, Stamp>>;
+  readonly remembered: Readonly<Record<string, StoredMembership>>;
   readonly slow?: SlowClient | undefined;
   /** The slow client's writes. Each is dropped when its server gets a new incarnation. */
   readonly delayed: readonly Write[];
@@ -84,7 +84,7 @@ export interface World {
 }
 
 /** A command finishes each of these before it begins the next. */
-const PHASES = ["retires", "forwards", "stamps"] as const;
+const PHASES = ["retires", "forwards", "installs"] as const;
 
 type Step = readonly [description: string, next: World];
 
@@ -93,11 +93,11 @@ export function search(
   bounds: Bounds,
   isWanted: (world: World, bounds: Bounds) => boolean,
 ): { readonly states: number; readonly history: readonly string[] | undefined } {
-  const names = new Set(bounds.list + (bounds.wrong ?? "") + nameAt(bounds.changeTo ?? ""));
+  const names = new Set(bounds.members + (bounds.wrong ?? "") + nameAt(bounds.changeTo ?? ""));
   const start: World = {
     servers: Object.fromEntries([...names].map((name) => [name, {}])),
     isHeld: false,
-    running: [bounds.list],
+    running: [bounds.members],
     remembered: {},
     delayed: [],
     hasChangeBegun: false,
@@ -121,18 +121,20 @@ export function search(
 }
 
 function keyOf({ servers, remembered, slow, delayed, command, ...rest }: World): string {
-  const stamp = (each?: Stamp): string =>
-    each ? `${each.id}${each.isRetired ? "-" : "+"}${each.servers.join("")}:${each.founders.join("")}` : "";
+  const textOf = (each?: StoredMembership): string =>
+    each
+      ? `${each.id}${each.isRetired ? "-" : "+"}${each.servers.join("")}:${each.initialMembers.join("")}`
+      : "";
   const writes = (all: readonly Write[] = []) =>
-    all.map((each) => each.server + stamp(each.stamp) + +each.skipsQuarantine);
+    all.map((each) => each.server + textOf(each.membership) + +each.skipsQuarantine);
   return [
     Object.values(servers).map((each) => [
-      stamp(each.stamp),
+      textOf(each.membership),
       +!each.hasLock,
       +!each.isBarred,
       +!each.isYoung,
     ]),
-    Object.values(remembered).map(stamp).sort(),
+    Object.values(remembered).map(textOf).sort(),
     JSON.stringify(slow),
     writes(delayed),
     ...PHASES.map((phase) => writes(command?.[phase])),
@@ -141,9 +143,9 @@ function keyOf({ servers, remembered, slow, delayed, command, ...rest }: World):
 }
 
 function* stepsOf(world: World, bounds: Bounds): Generator<Step> {
-  for (const list of world.running) yield* promptSteps(world, bounds, list);
+  for (const members of world.running) yield* promptSteps(world, bounds, members);
   if (bounds.hasSlowClient === true) yield* slowSteps(world, bounds);
-  yield* secondListSteps(world, bounds);
+  yield* secondMembershipSteps(world, bounds);
   yield* restores(world, bounds);
   yield* losses(world, bounds);
 }
@@ -155,86 +157,99 @@ function nameAt(address: string): string {
 
 // Clients
 
-export function listOf(list: string, { durable = "" }: Bounds): List {
-  const servers = list.split("");
+export function membershipOf(members: string, { durable = "" }: Bounds): Membership {
+  const servers = members.split("");
   const count = servers.filter((address) => durable.includes(nameAt(address))).length;
-  const id = servers.length === 1 ? "single" : list;
+  const id = servers.length === 1 ? "single" : members;
   return { id, servers, durable: count, quorum: majority(servers.length), maxValidityMs: 1 };
 }
 
-function isOwn({ stamp }: Server, list: List): boolean {
-  return stamp !== undefined && !stamp.isRetired && isSameList(stamp, list);
+function isOwn({ membership }: Server, expected: Membership): boolean {
+  return membership !== undefined && !membership.isRetired && isSameMembership(membership, expected);
 }
 
 /** The servers that would grant the key to a client of this list. */
-export function votersOf({ servers }: World, list: List): readonly string[] {
-  return list.servers.map(nameAt).filter((name) => {
+export function votersOf({ servers }: World, membership: Membership): readonly string[] {
+  return membership.servers.map(nameAt).filter((name) => {
     const server = servers[name] as Server;
-    return isOwn(server, list) && server.isBarred !== true && server.hasLock !== true;
+    return isOwn(server, membership) && server.isBarred !== true && server.hasLock !== true;
   });
 }
 
-export function foundStampOf(world: World, bounds: Bounds, list: string, name: string): FoundStamp {
+export function foundMembershipOf(
+  world: World,
+  bounds: Bounds,
+  members: string,
+  name: string,
+): FoundMembership {
   const server = world.servers[name] as Server;
   const isDurable = bounds.durable?.includes(name) === true;
-  if (server.stamp === undefined)
+  if (server.membership === undefined)
     return { kind: "blank", incarnation: name, isDurable, isIntact: server.isYoung !== true };
   // A stamp's founders are among those of `remembered`, which `writesOf` adds.
-  return isOwn(server, listOf(list, bounds))
-    ? { kind: "own", stamp: stampOf(listOf(list, bounds)) }
+  return isOwn(server, membershipOf(members, bounds))
+    ? { kind: "own", membership: toStored(membershipOf(members, bounds)) }
     : { kind: "other" };
 }
 
 export function writesOf(
   world: World,
   bounds: Bounds,
-  { list, remembers, previous }: Omit<SlowClient, "seen">,
-  seen: readonly FoundStamp[],
+  { members, remembers, previous }: Omit<SlowClient, "seen">,
+  seen: readonly FoundMembership[],
   isInit = false,
 ): readonly Write[] | "read-again" {
-  const knowsStamp = remembers || seen.some(({ kind }) => kind === "own");
-  const remembered = knowsStamp ? world.remembered[list] : undefined;
-  const writes = stampsToWrite(seen, { list: listOf(list, bounds), remembered, previous, isInit });
+  const knowsMembership = remembers || seen.some(({ kind }) => kind === "own");
+  const remembered = knowsMembership ? world.remembered[members] : undefined;
+  const writes = membershipsToWrite(seen, {
+    membership: membershipOf(members, bounds),
+    remembered,
+    previous,
+    isInit,
+  });
   if (writes === "read-again") return writes;
 
   const isCurrent = (incarnation: string): boolean => incarnation.length === 1;
   return writes
     .filter(({ incarnation }) => isCurrent(incarnation))
-    .map(({ incarnation, stamp, skipsQuarantine }) => ({
+    .map(({ incarnation, membership, skipsQuarantine }) => ({
       server: incarnation,
-      stamp: { ...stamp, founders: stamp.founders.filter(isCurrent) },
+      membership: { ...membership, initialMembers: membership.initialMembers.filter(isCurrent) },
       skipsQuarantine,
     }));
 }
 
-function* promptSteps(world: World, bounds: Bounds, list: string): Generator<Step> {
-  const { quorum, servers: addresses } = listOf(list, bounds);
+function* promptSteps(world: World, bounds: Bounds, members: string): Generator<Step> {
+  const { quorum, servers: addresses } = membershipOf(members, bounds);
   const servers = addresses.map(nameAt);
-  for (const votes of world.isHeld ? [] : subsets(votersOf(world, listOf(list, bounds)))) {
+  for (const votes of world.isHeld ? [] : subsets(votersOf(world, membershipOf(members, bounds)))) {
     if (votes.length !== quorum) continue;
     const locked = votes.map((name) => [name, { ...world.servers[name], hasLock: true }] as const);
     const next = { ...world, isHeld: true, servers: { ...world.servers, ...Object.fromEntries(locked) } };
-    yield [`${list} wins a lease on ${votes.join("")}`, next];
+    yield [`${members} wins a lease on ${votes.join("")}`, next];
   }
 
   const isInit = bounds.hasLateInit === true;
   for (const replying of subsets(servers)) {
     const seen = servers.map((name) =>
-      replying.includes(name) ? foundStampOf(world, bounds, list, name) : SILENT,
+      replying.includes(name) ? foundMembershipOf(world, bounds, members, name) : SILENT,
     );
-    for (const remembers of memoriesOf(world, list)) {
-      const writes = writesOf(world, bounds, { list, remembers, previous: seen }, seen, isInit);
-      const who = `${remembers ? "a running" : "a new"} client of ${list}`;
+    for (const remembers of memoriesOf(world, members)) {
+      const writes = writesOf(world, bounds, { members, remembers, previous: seen }, seen, isInit);
+      const who = `${remembers ? "a running" : "a new"} client of ${members}`;
       for (const write of writes === "read-again" ? [] : writes)
-        yield [`${who} hears ${replying.join("")}, and stamps ${write.server}`, written(world, write, list)];
+        yield [
+          `${who} hears ${replying.join("")}, and stamps ${write.server}`,
+          written(world, write, members),
+        ];
     }
   }
 }
 
-const SILENT: FoundStamp = { kind: "silent" };
+const SILENT: FoundMembership = { kind: "silent" };
 
-function memoriesOf({ remembered }: World, list: string): readonly boolean[] {
-  return list in remembered ? [false, true] : [false];
+function memoriesOf({ remembered }: World, members: string): readonly boolean[] {
+  return members in remembered ? [false, true] : [false];
 }
 
 function* slowSteps(world: World, bounds: Bounds): Generator<Step> {
@@ -242,21 +257,21 @@ function* slowSteps(world: World, bounds: Bounds): Generator<Step> {
   for (const write of delayed)
     yield [
       `the slow client's stamp reaches ${write.server}`,
-      written(world, write, write.stamp.servers.join("")),
+      written(world, write, write.membership.servers.join("")),
     ];
   if (slow === undefined) {
-    for (const list of world.running) {
-      for (const remembers of memoriesOf(world, list)) {
-        const next = { list, remembers, previous: [], seen: list.split("").map(() => null) };
-        yield [`a slow client of ${list} starts`, { ...world, slow: next, delayed: [] }];
+    for (const members of world.running) {
+      for (const remembers of memoriesOf(world, members)) {
+        const next = { members, remembers, previous: [], seen: members.split("").map(() => null) };
+        yield [`a slow client of ${members} starts`, { ...world, slow: next, delayed: [] }];
       }
     }
     return;
   }
 
-  for (const [index, name] of slow.list.split("").entries()) {
+  for (const [index, name] of slow.members.split("").entries()) {
     if (slow.seen[index] !== null) continue;
-    for (const sighting of [foundStampOf(world, bounds, slow.list, name), SILENT]) {
+    for (const sighting of [foundMembershipOf(world, bounds, slow.members, name), SILENT]) {
       const seen = slow.seen.with(index, sighting);
       const description = `the slow client finds ${name} ${sighting.kind}`;
       const all = seen.filter((each) => each !== null);
@@ -274,14 +289,14 @@ function* slowSteps(world: World, bounds: Bounds): Generator<Step> {
 
 // The second list
 
-function* secondListSteps(world: World, bounds: Bounds): Generator<Step> {
-  const { list, wrong, changeTo } = bounds;
-  const isInUse = list.split("").every((name) => world.servers[name]?.stamp !== undefined);
+function* secondMembershipSteps(world: World, bounds: Bounds): Generator<Step> {
+  const { members, wrong, changeTo } = bounds;
+  const isInUse = members.split("").every((name) => world.servers[name]?.membership !== undefined);
   if (wrong !== undefined && world.running.length === 1 && isInUse)
-    yield [`${wrong} is deployed`, { ...world, running: [list, wrong] }];
+    yield [`${wrong} is deployed`, { ...world, running: [members, wrong] }];
   if (changeTo === undefined) return;
 
-  const next = listOf(changeTo, bounds);
+  const next = membershipOf(changeTo, bounds);
   for (const silent of subsets(Object.keys(world.servers))) {
     const isForgotten = ({ isRemoved, hasReplied }: ChangedServer): boolean =>
       bounds.copies !== undefined && isRemoved && !hasReplied;
@@ -289,13 +304,13 @@ function* secondListSteps(world: World, bounds: Bounds): Generator<Step> {
     const { kind } = changeVerdict(servers, next, { othersAreStopped: false });
     if (kind === "unchanged") {
       const description = `change-servers finds nothing to change without [${silent.join("")}]`;
-      yield [description, { ...world, running: [list, changeTo] }];
+      yield [description, { ...world, running: [members, changeTo] }];
     }
     if (kind !== "ready") continue;
 
-    const writeTo = ({ address }: ChangedServer, stamp: Stamp): Write => ({
+    const writeTo = ({ address }: ChangedServer, membership: StoredMembership): Write => ({
       server: nameAt(address),
-      stamp,
+      membership,
       skipsQuarantine: false,
     });
     const reached = servers.filter(({ hasReplied }) => hasReplied);
@@ -304,7 +319,7 @@ function* secondListSteps(world: World, bounds: Bounds): Generator<Step> {
       forwards: reached
         .filter(({ isRemoved }) => isRemoved)
         .map((each) => writeTo(each, forwarding(each, servers, next))),
-      stamps: reached.filter(({ isRemoved }) => !isRemoved).map((each) => writeTo(each, stampOf(next))),
+      installs: reached.filter(({ isRemoved }) => !isRemoved).map((each) => writeTo(each, toStored(next))),
     };
     yield [`change-servers starts without [${silent.join("")}]`, { ...world, command, hasChangeBegun: true }];
   }
@@ -315,8 +330,8 @@ function* secondListSteps(world: World, bounds: Bounds): Generator<Step> {
   for (const write of unfinished[phase]) {
     const command = { ...unfinished, [phase]: unfinished[phase].filter((each) => each !== write) };
     const after =
-      phase === "stamps"
-        ? { ...written(world, write, changeTo), running: [list, changeTo] }
+      phase === "installs"
+        ? { ...written(world, write, changeTo), running: [members, changeTo] }
         : written(world, write);
     yield [`change-servers ${phase} ${write.server}`, { ...after, command }];
   }
@@ -328,17 +343,17 @@ export function changedServers(
   silent: readonly string[],
 ): readonly ChangedServer[] {
   const { changeTo = "", isRenaming = false } = bounds;
-  const found = Object.entries(world.servers).map(([name, { stamp }]) => {
+  const found = Object.entries(world.servers).map(([name, { membership }]) => {
     const address = changeTo.split("").find((each) => nameAt(each) === name);
     return {
       address: address ?? name,
       isRemoved: address === undefined,
       hasReplied: !silent.includes(name),
-      stamp: silent.includes(name) ? undefined : stamp,
+      membership: silent.includes(name) ? undefined : membership,
       hasSameDurability: true,
     };
   });
-  return resolveChange(found, listOf(changeTo, bounds), { isRenaming });
+  return resolveChange(found, membershipOf(changeTo, bounds), { isRenaming });
 }
 
 // Servers
@@ -346,45 +361,59 @@ export function changedServers(
 /** The backup predates the lease. */
 function* restores(world: World, { copies = {} }: Bounds): Generator<Step> {
   for (const [name, original] of world.hasChangeBegun ? [] : Object.entries(copies)) {
-    const { stamp } = world.servers[original] as Server;
-    yield [`${name} is loaded from a backup of ${original}`, reborn(world, name, { stamp })];
+    const { membership } = world.servers[original] as Server;
+    yield [`${name} is loaded from a backup of ${original}`, reborn(world, name, { membership })];
   }
 }
 
 function* losses(world: World, bounds: Bounds): Generator<Step> {
-  for (const [name, { stamp }] of Object.entries(world.servers)) {
-    const counts = (world.hasChangeBegun || world.running.length > 1) && bounds.list.includes(name);
+  for (const [name, { membership }] of Object.entries(world.servers)) {
+    const counts = (world.hasChangeBegun || world.running.length > 1) && bounds.members.includes(name);
     if (bounds.durable?.includes(name) === true || (counts && world.losses >= (bounds.losses ?? 0))) continue;
     const before = { ...world, losses: world.losses + Number(counts) };
     yield [`${name} restarts empty`, reborn(before, name, { isYoung: world.isHeld })];
-    if (stamp?.isRetired === false)
-      yield [`${name} restarts from a snapshot`, reborn(before, name, { stamp, isBarred: world.isHeld })];
+    if (membership?.isRetired === false)
+      yield [
+        `${name} restarts from a snapshot`,
+        reborn(before, name, { membership, isBarred: world.isHeld }),
+      ];
   }
 }
 
-/** `list` is that of a stamp that isn't retired. */
-function written(world: World, { server: name, stamp, skipsQuarantine }: Write, list?: string): World {
-  const isBarred = world.isHeld && !skipsQuarantine && !stamp.isRetired;
-  const founders = [
-    ...new Set([...stamp.founders, ...(world.remembered[list ?? ""]?.founders ?? [])]),
+/** `members` is that of a stamp that isn't retired. */
+function written(
+  world: World,
+  { server: name, membership, skipsQuarantine }: Write,
+  members?: string,
+): World {
+  const isBarred = world.isHeld && !skipsQuarantine && !membership.isRetired;
+  const initialMembers = [
+    ...new Set([...membership.initialMembers, ...(world.remembered[members ?? ""]?.initialMembers ?? [])]),
   ].sort();
   const remembered =
-    list === undefined ? world.remembered : { ...world.remembered, [list]: { ...stamp, founders } };
+    members === undefined
+      ? world.remembered
+      : { ...world.remembered, [members]: { ...membership, initialMembers } };
   const hasLock = world.servers[name]?.hasLock === true;
-  return reborn({ ...world, remembered }, name, { stamp: { ...stamp, founders: [] }, isBarred, hasLock });
+  return reborn({ ...world, remembered }, name, {
+    membership: { ...membership, initialMembers: [] },
+    isBarred,
+    hasLock,
+  });
 }
 
 /** Gives a server a new incarnation. */
 function reborn(world: World, name: string, server: Server): World {
   const { slow, command } = world;
-  const forget = (stamp: Stamp): Stamp => ({
-    ...stamp,
-    founders: stamp.founders.filter((each) => each !== name),
+  const forget = (membership: StoredMembership): StoredMembership => ({
+    ...membership,
+    initialMembers: membership.initialMembers.filter((each) => each !== name),
   });
-  const isCurrent = (each: FoundStamp | null): boolean => each?.kind === "blank" && each.incarnation === name;
-  const index = slow?.list.indexOf(name) ?? -1;
+  const isCurrent = (each: FoundMembership | null): boolean =>
+    each?.kind === "blank" && each.incarnation === name;
+  const index = slow?.members.indexOf(name) ?? -1;
   const isInBoth = [slow?.previous[index] ?? null, slow?.seen[index] ?? null].every(isCurrent);
-  const renamed = <T extends FoundStamp | null>(each: T, read: string): T =>
+  const renamed = <T extends FoundMembership | null>(each: T, read: string): T =>
     isCurrent(each) ? { ...each, incarnation: `${name} in ${isInBoth ? "both reads" : read}` } : each;
   const isFailed = Object.values(command ?? {})
     .flat()
@@ -394,7 +423,7 @@ function reborn(world: World, name: string, server: Server): World {
     ...world,
     servers: { ...world.servers, [name]: server },
     remembered: Object.fromEntries(
-      Object.entries(world.remembered).map(([list, stamp]) => [list, forget(stamp)]),
+      Object.entries(world.remembered).map(([members, membership]) => [members, forget(membership)]),
     ),
     slow: slow && {
       ...slow,
@@ -404,7 +433,7 @@ function reborn(world: World, name: string, server: Server): World {
       ),
     },
     delayed: world.delayed.flatMap((each) =>
-      each.server === name ? [] : [{ ...each, stamp: forget(each.stamp) }],
+      each.server === name ? [] : [{ ...each, membership: forget(each.membership) }],
     ),
     command: isFailed ? undefined : command,
   };

@@ -36,7 +36,7 @@ export const BROKEN_ASSUMPTIONS = {
     calls: false,
     ttlMs: [5_000, 10_000],
     waitMs: [1_000, 1_000],
-    stamped: 1,
+    setUp: 1,
     maxHopMs: 3,
     tailMs: 6,
     durationMs: 600,
@@ -64,7 +64,7 @@ export const BROKEN_ASSUMPTIONS = {
     durationMs: 360,
     paceMs: 17,
     patient: 0,
-    stamped: 0,
+    setUp: 0,
     faults: only({ duplicate: 8, delay: 1, reset: 1 }),
   },
   "excess-drift": {

@@ -15,7 +15,7 @@ export const CLOCKS = {
     durationMs: 350,
     paceMs: 16.5,
     retryDelayMs: [5, 30],
-    stamped: 1,
+    setUp: 1,
     maxHopMs: 2,
     patient: 0.8,
     waitMs: [0, 80],
@@ -37,7 +37,7 @@ export const CLOCKS = {
     n: 1,
     keys: 2,
     clients: 3,
-    stamped: 1,
+    setUp: 1,
     // Calls have their own profiles. Here they would notify waiters when a reservation expires.
     calls: false,
     durationMs: 260,

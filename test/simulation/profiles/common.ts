@@ -41,7 +41,7 @@ export const QUICK = { steps: [0, 0, 0, 1, 1, 1, 3], stepMs: 16, extends: 0.3 } 
  * All of these share a server, so each can notice the others. Most clients list the same servers, as after a
  * rollout. No data is lost beside them, because two lists can both lock once their shared servers are blank.
  */
-export const LISTS = [[3], [3, 0], [3, 0, 1], [3, 0, 1], [3, 0, 1], [3, 1, 2], [3, 2, 4]] as const;
+export const MEMBERSHIPS = [[3], [3, 0], [3, 0, 1], [3, 0, 1], [3, 0, 1], [3, 1, 2], [3, 2, 4]] as const;
 
 /** Every guarantee must hold, and a new client must get every key at the end. */
 export const INSIDE = { notPromised: [], ending: "last" } as const;

@@ -8,7 +8,7 @@ const SLUGGISH = {
   resent: true,
   connectionMs: 10_000,
   calls: false,
-  stamped: 1,
+  setUp: 1,
   ttlMs: [14_000, 20_000],
   waitMs: [0, 20_000],
   usedUp: 0.5,
@@ -63,7 +63,7 @@ export const DATA_LOSS = {
     paceMs: 14,
     durationMs: 330,
     inOrder: false,
-    stamped: 1,
+    setUp: 1,
     faults: only({ "data loss": 2, delay: 5, "cut requests": 5, lossy: 1 }),
   },
   "data-loss-split-votes": {
@@ -93,7 +93,7 @@ export const DATA_LOSS = {
     paceMs: 7.5,
     tailMs: 10,
     idleMs: 20,
-    stamped: 1,
+    setUp: 1,
     faults: only({ "data loss after split vote": 4, delay: 3 }),
   },
   "data-loss-after-read": {
@@ -103,7 +103,7 @@ export const DATA_LOSS = {
     calls: false,
     plain: 0,
     resent: true,
-    stamped: 1,
+    setUp: 1,
     ttlMs: [150, 150],
     usedUp: 0.8,
     clockSkewMs: 4,
@@ -137,7 +137,7 @@ export const DATA_LOSS = {
     paceMs: 10,
     tailMs: 300,
     refusedIdleMs: 150,
-    stamped: 0.5,
+    setUp: 0.5,
     faults: only({ restart: 6, "data loss": 1, replace: 5, delay: 3, lossy: 2, duplicate: 1 }),
   },
   "empty-restarts": {
@@ -187,7 +187,7 @@ export const DATA_LOSS = {
     durationMs: 16_000,
     paceMs: 1_500,
     tailMs: 10,
-    stamped: 1,
+    setUp: 1,
     faults: only({ rollback: 1, delay: 4 }),
   },
   "restored-backups": {

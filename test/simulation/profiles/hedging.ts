@@ -11,7 +11,7 @@ export const HEDGING = {
     // Short hops and long leases leave time to ask the other backends later.
     maxHopMs: 0.5,
     ttlMs: [250, 400],
-    stamped: 1,
+    setUp: 1,
     durationMs: 480,
     paceMs: 23,
     keys: 4,
@@ -32,7 +32,7 @@ export const HEDGING = {
     stepMs: 100,
     extends: 0,
     usedUp: 0,
-    stamped: 1,
+    setUp: 1,
     durationMs: 800,
     paceMs: 90,
     faults: only({ down: 1, freeze: 1, restart: 1, "data loss": 1, stall: 2, delay: 1 }),
@@ -43,7 +43,7 @@ export const HEDGING = {
     what: "lockers that ask a quorum first, and the other backends around the time of the release; no lock may leak",
     // A lock is copied after 100 to 350 ms, which is about when the longer of these leases end.
     stepMs: 110,
-    stamped: 1,
+    setUp: 1,
     inOrder: true,
     ttlMs: [5_000, 10_000],
     waitMs: [2_000, 2_000],

@@ -1,5 +1,5 @@
 /** Locks whose TTL exceeds `maxValidityMs`, and detached locks. */
-import { INSIDE, LISTS, LONG, NO_LOSSES, only, SMALL, UNFINISHED } from "./common.js";
+import { INSIDE, MEMBERSHIPS, LONG, NO_LOSSES, only, SMALL, UNFINISHED } from "./common.js";
 import type { Profile } from "./profile.js";
 
 export const LONG_LOCKS = {
@@ -34,7 +34,7 @@ export const LONG_LOCKS = {
     longTtlMs: 1_000,
     usedUp: 0.7,
     extends: 0.5,
-    stamped: 1,
+    setUp: 1,
     calls: false,
     maxHopMs: 2,
     durationMs: 2_000,
@@ -51,7 +51,7 @@ export const LONG_LOCKS = {
     wallStepMs: 100_000,
     usedUp: 0.7,
     patient: 0,
-    stamped: 1,
+    setUp: 1,
     retryDelayMs: [5, 30],
     durationMs: 2_000,
     paceMs: 150,
@@ -63,7 +63,7 @@ export const LONG_LOCKS = {
     what: "callbacks with long locks block the event loop, while servers die and lose data",
     workers: 1,
     blocks: true,
-    stamped: 1,
+    setUp: 1,
     kept: 1,
     steps: [1, 1, 2],
     stepMs: 3_000,
@@ -82,9 +82,9 @@ export const LONG_LOCKS = {
     n: 5,
     workers: 1,
     quorum: "majority",
-    stamped: 1,
+    setUp: 1,
     calls: false,
-    lists: LISTS,
+    memberships: MEMBERSHIPS,
     clockSkewMs: 4,
     durationMs: 4_000,
     paceMs: 90,
@@ -108,7 +108,7 @@ export const LONG_LOCKS = {
     ...LONG,
     what: "detached locks last for their TTL, while one backend keeps losing its data",
     quorum: "majority",
-    stamped: 1,
+    setUp: 1,
     calls: false,
     detaches: 1,
     oneVolatile: true,

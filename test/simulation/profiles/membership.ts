@@ -1,5 +1,5 @@
 /** The first clients set up blank servers, or operators change the servers. */
-import { INSIDE, LISTS, only, PATIENT, SMALL, UNFINISHED } from "./common.js";
+import { INSIDE, MEMBERSHIPS, only, PATIENT, SMALL, UNFINISHED } from "./common.js";
 import type { Profile } from "./profile.js";
 
 export const MEMBERSHIP = {
@@ -90,9 +90,9 @@ export const MEMBERSHIP = {
     clients: 3,
     workers: 1,
     quorum: "majority",
-    stamped: 1,
+    setUp: 1,
     calls: false,
-    lists: LISTS,
+    memberships: MEMBERSHIPS,
     ttlMs: [60, 120],
     usedUp: 0.5,
     clockSkewMs: 4,
@@ -123,9 +123,9 @@ export const MEMBERSHIP = {
     workers: 1,
     blocks: true,
     quorum: "majority",
-    stamped: 1,
+    setUp: 1,
     kept: 1,
-    lists: LISTS,
+    memberships: MEMBERSHIPS,
     steps: [1, 1, 2],
     stepMs: 3_000,
     ttlMs: [1_500, 2_500],

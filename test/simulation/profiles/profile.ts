@@ -65,7 +65,7 @@ export interface Profile {
    * The fraction of worlds whose servers are already in service. Default 0.8; never with
    * {@link Profile.fromTheStart}.
    */
-  readonly stamped?: number;
+  readonly setUp?: number;
   /** The fraction of worlds whose servers have just started, so that their first stamp has a quarantine. */
   readonly justStarted?: number;
   /** The servers are blank, and faults begin while the first clients stamp them. */
@@ -154,7 +154,7 @@ export interface Profile {
    * The lists of clients and operators, as backend indexes. The servers are stamped for the first client's
    * list, and operators change that.
    */
-  readonly lists?: readonly (readonly number[])[];
+  readonly memberships?: readonly (readonly number[])[];
   /** Clients use this kind of lock, and do nothing else. */
   readonly sharing?: Sharing;
   /** How long a client may wait while there is room, in milliseconds. Default: not checked. */

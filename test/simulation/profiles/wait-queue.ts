@@ -59,7 +59,7 @@ export const WAIT_QUEUE = {
     calls: true,
     calm: true,
     // While a new deployment starts, its metadata records change, and a lock may take another reservation.
-    stamped: 1,
+    setUp: 1,
     quorum: "majority",
     absent: true,
     // No call ends the very first waits, because no waiter has been called yet.
@@ -100,7 +100,7 @@ export const WAIT_QUEUE = {
     stepMs: 30,
     extends: 0,
     usedUp: 0,
-    stamped: 1,
+    setUp: 1,
     durationMs: 600,
     paceMs: 70,
     faults: only({

@@ -108,13 +108,13 @@ const OPERATIONS = {
 /** These send more requests, or take longer, so they only run at night. */
 const LONG_OPERATIONS = {
   "write lock": { steps: [{ call: "withWrite", workMs: 100 }] },
-  "the first lock on new servers": { stamped: 0, steps: [{ call: "acquire", keys: a.keys, workMs: 100 }] },
-  bootstrap: { stamped: 0, steps: [{ call: "bootstrap" }, { call: "acquire", keys: a.keys, afterMs: 200 }] },
-  changeServers: { stamped: 1, steps: [{ call: "changeServers", host: 3 }, rival] },
+  "the first lock on new servers": { setUp: 0, steps: [{ call: "acquire", keys: a.keys, workMs: 100 }] },
+  bootstrap: { setUp: 0, steps: [{ call: "bootstrap" }, { call: "acquire", keys: a.keys, afterMs: 200 }] },
+  changeServers: { setUp: 1, steps: [{ call: "changeServers", host: 3 }, rival] },
   "a wrong list": {
     steps: [
       { call: "withLock", keys: a.keys, workMs: 1_000, faults: [onBareMajority] },
-      { ...rival, wrongList: { keeps: 1, adds: 2 } },
+      { ...rival, wrongMembership: { keeps: 1, adds: 2 } },
     ],
   },
   quarantine: {

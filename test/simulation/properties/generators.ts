@@ -103,17 +103,17 @@ const cronJob = fc.record({
   workMs: duration(10, 5_000),
 });
 
-const withWrongList = fc.record({
+const withWrongMembership = fc.record({
   call: fc.constantFrom("acquire", "withLock"),
   keys,
   ...lockOptions,
-  wrongList: fc.record({ keeps: fc.integer({ min: 1, max: 5 }), adds: fc.nat(2) }),
+  wrongMembership: fc.record({ keeps: fc.integer({ min: 1, max: 5 }), adds: fc.nat(2) }),
 });
 
 /** Calls that can get in each other's way. */
 export const CALLS = {
   locks: weighted([6, acquire], [3, withLock], [2, raiseToken], [1, lockCommand]),
-  lists: weighted([4, withWrongList], [2, acquire], [2, longHold]),
+  memberships: weighted([4, withWrongMembership], [2, acquire], [2, longHold]),
   leases: overlapping,
   holds: cronJob,
   recipes: weighted([6, recipe], [1, withLock]),

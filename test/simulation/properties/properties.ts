@@ -88,7 +88,7 @@ export const PROPERTIES = {
     const isUnhurried = ({ step }: CallRecord): boolean =>
       isUnharmed &&
       isWork(step) &&
-      step.wrongList === undefined &&
+      step.wrongMembership === undefined &&
       !("ttlMs" in step && step.ttlMs !== undefined);
     const failed = calls.filter((call) => {
       if (call.isProbe || call.outcome === "hangs") return call.outcome !== "ok";
@@ -137,11 +137,11 @@ export const PROPERTIES = {
   "a wrong list is refused"({ calls, holds, faults }) {
     const untold = calls.filter(
       ({ step, outcome }) =>
-        step.wrongList !== undefined && faults.length === 0 && outcome !== "DEPLOYMENT_MISMATCH",
+        step.wrongMembership !== undefined && faults.length === 0 && outcome !== "DEPLOYMENT_MISMATCH",
     );
     return [
       ...holds
-        .filter(({ call }) => call.step.wrongList !== undefined)
+        .filter(({ call }) => call.step.wrongMembership !== undefined)
         .map((hold) => `${holdText(hold)} was granted`),
       ...untold.map(({ host, step, outcome }) => `${host.name}'s ${step.call} has the outcome ${outcome}`),
     ];
@@ -243,7 +243,7 @@ function onlyAMinorityFailed(history: History): boolean {
   const { faults, scenario } = history;
   const hit = new Set(faults.flatMap(({ servers }) => servers));
   return (
-    scenario.stamped === undefined &&
+    scenario.setUp === undefined &&
     scenario.servers.length - hit.size >= majority(scenario.servers.length) &&
     HOST_FAULTS.every((fault) => !struck(history, fault)) &&
     !history.calls.some(({ step }) => step.call === "quarantine" || step.call === "forceRelease")

@@ -7,7 +7,7 @@ import { DEFAULTS } from "../../../src/core/options/limits.js";
 export interface Scenario {
   readonly servers: readonly ServerPlan[];
   /** The servers are stamped for a list of the first so many. Default: all. With 0, they are blank. */
-  readonly stamped?: number | undefined;
+  readonly setUp?: number | undefined;
   readonly steps: readonly Step[];
   /** Decides the hosts' clocks and each message's delay. Default 0. */
   readonly seed?: number | undefined;
@@ -29,13 +29,13 @@ export interface ServerPlan {
 export type Step = Call & {
   readonly host?: number | undefined;
   /** The call is made on a host of its own, which has this list. */
-  readonly wrongList?: WrongList | undefined;
+  readonly wrongMembership?: WrongMembership | undefined;
   readonly afterMs?: number | undefined;
   readonly faults?: readonly TimedFault[] | undefined;
 };
 
 /** The first `keeps` servers, and `adds` new ones. If that is the right list, its `maxValidityMs` differs. */
-export interface WrongList {
+export interface WrongMembership {
   readonly keeps: number;
   readonly adds: number;
 }

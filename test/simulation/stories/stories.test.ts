@@ -125,8 +125,8 @@ function createWorld(fanOut: "all" | undefined): (commands: readonly string[]) =
       const { lock, counter } = await session.inspect(key);
       if (what === "tokens") return `${name}: token ${counter}`;
       if (what !== "servers") return `${name}: ${lock === undefined ? "free" : labelOf(lock.owner)}`;
-      const { stamp } = await session.readStamp({ readOnly: true });
-      return `${name}: ${stamp === undefined ? "blank" : stamp.servers.join("+")}`;
+      const { membership } = await session.readMembership({ readOnly: true });
+      return `${name}: ${membership === undefined ? "blank" : membership.servers.join("+")}`;
     });
     said.push(`  ${(await Promise.all(states)).join(", ")}`);
   }

@@ -7,7 +7,7 @@ import { expect, test, vi } from "vitest";
 import { KEEP_ALIVE_MS } from "../../../src/backends/connection/sockets.js";
 import { mysql } from "../../../src/backends/mysql.js";
 import { postgres } from "../../../src/backends/postgres.js";
-import { stampedAddressOf } from "../../../src/core/options/list.js";
+import { storedAddressOf } from "../../../src/core/options/membership.js";
 import { ANY_DEPLOYMENT } from "../core/locker/stage.js";
 
 test.each([
@@ -15,7 +15,7 @@ test.each([
   ["mysql", (stream: () => Socket, name: string) => mysql(mysql2.createPool({ stream }), { name })],
 ])("%s: such a client only connects for a lock, and its name identifies the server", (_, make) => {
   const stream = vi.fn(() => new Socket());
-  const idOf = (name: string): unknown => stampedAddressOf(make(stream, name));
+  const idOf = (name: string): unknown => storedAddressOf(make(stream, name));
   expect(idOf("a")).toBe(idOf("a"));
   expect(idOf("a")).not.toBe(idOf("b"));
   expect(stream).not.toHaveBeenCalled();

@@ -13,7 +13,7 @@ export interface ServerState {
   /** The last reply, if it showed that the server is blank. */
   blank: Extract<PeekReply, { readonly kind: "blank" }> | undefined;
   /** The fault with which the server has refused this client, until a later request finds otherwise. */
-  otherStamp: BackendError | undefined;
+  otherMembership: BackendError | undefined;
 }
 
 export function unknownServer(): ServerState {
@@ -22,16 +22,16 @@ export function unknownServer(): ServerState {
     duplicateOf: undefined,
     quarantine: undefined,
     blank: undefined,
-    otherStamp: undefined,
+    otherMembership: undefined,
   };
 }
 
 /** True if the server has our stamp, and is neither quarantined nor a duplicate. */
 export function isEntitledToVote(server: Readonly<ServerState>): boolean {
-  const { identity, otherStamp, duplicateOf, quarantine } = server;
+  const { identity, otherMembership, duplicateOf, quarantine } = server;
   return (
-    identity?.stamp !== undefined &&
-    otherStamp === undefined &&
+    identity?.membership !== undefined &&
+    otherMembership === undefined &&
     duplicateOf === undefined &&
     quarantine === undefined
   );

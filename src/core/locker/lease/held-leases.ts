@@ -37,7 +37,7 @@ export class HeldLeases {
     this.context = context;
     this.renewer = new Renewer(context.system, () => this.#forgotten.onTick(this.renewer.leases));
     this.#forgotten = new ForgottenLeases(context.system.refs);
-    context.servers.watchRivalStamps(() => this.#revokeOnRivalStamp());
+    context.servers.watchRivalMemberships(() => this.#revokeOnRivalMembership());
   }
 
   onEnding(lease: HeldLease): void {
@@ -117,16 +117,16 @@ export class HeldLeases {
     lease.renewal.start(options.keepAlive ? grant.ttlMs : 0);
     context.hooks?.onLease();
     // The stamp may have been seen since the attempt was won.
-    this.#revokeOnRivalStamp();
+    this.#revokeOnRivalMembership();
 
     return lease;
   }
 
-  #revokeOnRivalStamp(): void {
-    const { rivalStamp } = this.context.servers;
-    if (rivalStamp === undefined) return;
+  #revokeOnRivalMembership(): void {
+    const { rivalMembership } = this.context.servers;
+    if (rivalMembership === undefined) return;
 
-    const outage = `${rivalStamp.backend} now refuses this client, as after a change of servers, and may have granted the lock to another (${rivalStamp.detail})`;
+    const outage = `${rivalMembership.backend} now refuses this client, as after a change of servers, and may have granted the lock to another (${rivalMembership.detail})`;
     for (const lease of this.renewer.leases) lease.lose("revoked", { outage });
   }
 

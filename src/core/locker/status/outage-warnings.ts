@@ -36,7 +36,7 @@ export function warnOfOutages(context: LockerContext): void {
  */
 export function warnIfQuorumLost(context: LockerContext): void {
   const { servers, reporter } = context;
-  if (!servers.hasStarted || servers.seesOtherStamp) return;
+  if (!servers.hasStarted || servers.seesOtherMembership) return;
   const mayVote = (each: Endpoint): boolean =>
     !["faulty", "quarantined"].includes(backendStatus(context, each).state);
   if (!servers.areEnough(mayVote) && reporter.recordIncident("quorum") === "new")

@@ -10,7 +10,7 @@ import { confirm } from "../confirm.js";
 import { EXIT } from "../exit-codes.js";
 import { withLocker, withOperatorLocker } from "../open-locker.js";
 import { wrapped } from "../output/layout.js";
-import { stampedAddressLines } from "../output/stamped-addresses.js";
+import { storedAddressLines } from "../output/stored-addresses.js";
 import { print } from "../output/terminal.js";
 
 const RISK_OF_FORCING =
@@ -41,7 +41,7 @@ export async function init(args: Arguments): Promise<number> {
     const report = await locker.admin.bootstrap({ force, assumeNew });
     for (const line of reportLines(report, resolved)) print(wrapped(line));
     const isFirstUse = report.outcome === "initialized" || report.outcome === "recovered";
-    if (isFirstUse) for (const line of stampedAddressLines(resolved)) print(wrapped(line));
+    if (isFirstUse) for (const line of storedAddressLines(resolved)) print(wrapped(line));
     return EXIT.ok.code;
   });
 }
@@ -54,11 +54,11 @@ function reportLines(
   if (outcome === "initialized") return [`ready: ${names}`];
 
   const when = deployment.restartGuard === "off" ? "at once" : "after its quarantine";
-  const stamped =
+  const setUpLines =
     initialized.length === 0 ? [] : [`set up: ${names}; each may have lost locks, and is ready ${when}`];
   if (outcome === "assumed-new")
-    return [...stamped, "jobs with a minimum hold can run as soon as any quarantine has ended"];
-  if (stamped.length > 0) return stamped;
+    return [...setUpLines, "jobs with a minimum hold can run as soon as any quarantine has ended"];
+  if (setUpLines.length > 0) return setUpLines;
 
   // With a durable backend, new servers never refuse such a job.
   if (backends.some(({ capabilities }) => capabilities.durable)) return [TOO_LATE];

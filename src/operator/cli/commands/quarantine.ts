@@ -9,7 +9,7 @@ import { CommandLineError, EXIT } from "../exit-codes.js";
 import { isDown } from "../../diagnosis/outage.js";
 import { withLocker } from "../open-locker.js";
 import { warnOfOutage } from "../quorum-warning.js";
-import { rejectWrongList } from "./inspect.js";
+import { rejectWrongMembership } from "./inspect.js";
 import { wrapped } from "../output/layout.js";
 import { print } from "../output/terminal.js";
 import { fullName, nameWithoutKind } from "../../../core/errors/backend-name.js";
@@ -33,7 +33,7 @@ export async function quarantine(args: Arguments): Promise<number> {
     }
 
     const examined = await locker.admin.checkHealth();
-    rejectWrongList(
+    rejectWrongMembership(
       examined.map(({ backend, status }) => ({ backend, ...(status.kind === "fault" && status) })),
     );
     const { backends: reports, size, quorum } = diagnose(examined, deployment, new Map());

@@ -1,7 +1,7 @@
 /** A change of the list on servers that write snapshots. No restart may bring back a previous stamp. */
 import { describe, expect } from "vitest";
 import { parseMetadata } from "../../../../src/core/protocol/metadata-format.js";
-import type { Stamp } from "../../../../src/core/protocol/stamp.js";
+import type { StoredMembership } from "../../../../src/core/protocol/membership.js";
 import type { ChangeProgress } from "../../../../src/core/admin/index.js";
 import type { RunningRedis } from "../../../support/servers/redis-server.js";
 import { backendsOn, test } from "../../../support/kit.js";
@@ -10,8 +10,8 @@ import { describeWithServers, tagsOf } from "../../../support/servers/needs.js";
 const QUICK = { maxValidityMs: 1_000, clockSkewMs: 0 } as const;
 const SNAPSHOTS = ["--save", "3600", "1"];
 
-async function stampOn(server: RunningRedis): Promise<Stamp | undefined> {
-  return parseMetadata(String(await server.cli("GET", "ql:meta")))?.stamp;
+async function membershipOn(server: RunningRedis): Promise<StoredMembership | undefined> {
+  return parseMetadata(String(await server.cli("GET", "ql:meta")))?.membership;
 }
 
 async function field(server: RunningRedis, name: string): Promise<string | undefined> {
@@ -32,14 +32,14 @@ await describeWithServers(
       await locker({ ...QUICK, backends: backendsOn(three, client) }).admin.changeServers();
       for (const each of three) {
         await each.restart("kept");
-        expect((await stampOn(each))?.servers).toHaveLength(3);
+        expect((await membershipOn(each))?.servers).toHaveLength(3);
       }
 
       const two = locker({ ...QUICK, backends: backendsOn(three.slice(0, 2), client) });
       const { snapshotting } = await two.admin.changeServers({ remove: backendsOn(three.slice(2), client) });
       expect(snapshotting).toHaveLength(3);
       for (const each of three) await each.restart("kept");
-      expect(await Promise.all(three.map(stampOn))).toMatchObject([
+      expect(await Promise.all(three.map(membershipOn))).toMatchObject([
         { servers: [expect.any(String), expect.any(String)], isRetired: false },
         { servers: [expect.any(String), expect.any(String)], isRetired: false },
         { isRetired: true },
@@ -93,7 +93,7 @@ describe("changeServers() on servers with snapshots", () => {
         await Promise.all([alone?.close(), both?.close()]);
         for (const each of two) {
           await each.restart("kept");
-          if (saves) expect((await stampOn(each))?.servers).toHaveLength(2);
+          if (saves) expect((await membershipOn(each))?.servers).toHaveLength(2);
           else expect(await each.cli("DBSIZE")).toBe(0);
         }
       },

@@ -127,7 +127,7 @@ export class Faults {
         return servers.forEach((server) => server.restart("kept", forMs));
       case "data loss":
         return servers.forEach((server) =>
-          server.restart(keepsStamp(world, server) ? "kept" : "lost", forMs),
+          server.restart(keepsMembership(world, server) ? "kept" : "lost", forMs),
         );
       case "freeze":
         return servers.forEach((server) => server.freeze(forMs));
@@ -166,8 +166,9 @@ export class Faults {
  * A list with a durable server looks new once all of its stamps are lost (assumption A5), and so does a wrong
  * list once those of its servers are. Every wrong list has the first server.
  */
-function keepsStamp({ servers, history }: World, server: Server): boolean {
-  if (history.scenario.steps.some(({ wrongList }) => wrongList !== undefined)) return server.index === 0;
+function keepsMembership({ servers, history }: World, server: Server): boolean {
+  if (history.scenario.steps.some(({ wrongMembership }) => wrongMembership !== undefined))
+    return server.index === 0;
   return server === servers.find(({ capabilities }) => capabilities.durable);
 }
 

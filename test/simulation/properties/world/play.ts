@@ -3,7 +3,7 @@
  * recovered.
  */
 import { drive, type Running } from "../../drain.js";
-import { found } from "../../found.js";
+import { setUpServers } from "../../set-up.js";
 import { trackAsyncStorages } from "../../../support/vitest/async-storages.js";
 import type { CallRecord, History } from "../history.js";
 import { majority, type Scenario, type Step } from "../scenario.js";
@@ -56,15 +56,16 @@ class Play {
 
   *run(): Running<History> {
     const world = this.#world;
-    const { stamped = world.servers.length, steps } = this.#scenario;
-    if (stamped > 0) yield* found(world.servers.slice(0, stamped), world.deployment(stamped), world.kernel);
+    const { setUp = world.servers.length, steps } = this.#scenario;
+    if (setUp > 0) yield* setUpServers(world.servers.slice(0, setUp), world.deployment(setUp), world.kernel);
     yield world.kernel.until(BEGIN_MS);
 
     for (const step of steps) {
       if (step.afterMs !== undefined) yield* this.#wait(step.afterMs);
-      const { host = 1, wrongList } = step;
-      const name = wrongList === undefined ? `h${host}` : `w${wrongList.keeps}+${wrongList.adds}`;
-      void new RunningCall(this.#around, world.host(name, wrongList), step);
+      const { host = 1, wrongMembership } = step;
+      const name =
+        wrongMembership === undefined ? `h${host}` : `w${wrongMembership.keeps}+${wrongMembership.adds}`;
+      void new RunningCall(this.#around, world.host(name, wrongMembership), step);
     }
     yield* this.#settle();
     yield world.kernel.until(this.#around.faults.stop());
@@ -92,7 +93,7 @@ class Play {
     const fresh = world.host("new");
     if (this.#scenario.steps.some(({ call }) => call === "changeServers"))
       yield* this.#probe(fresh, { call: "changeServers" });
-    for (const host of this.#runningHosts().filter(({ hasWrongList }) => !hasWrongList))
+    for (const host of this.#runningHosts().filter(({ hasWrongMembership }) => !hasWrongMembership))
       yield* this.#probe(host, { call: "acquire", keys: [`key of ${host.name}`], waitMs: RECOVERY_MS });
   }
 

@@ -10,7 +10,7 @@ import { createPath, type Loss, type Path } from "../../network.js";
 import { createSimProcess, LABEL, type SimProcess } from "../../process.js";
 import { createServer, type Server } from "../../server.js";
 import { emptyHistory, type History, type HostRecord } from "../history.js";
-import type { Scenario, ServerPlan, WrongList } from "../scenario.js";
+import type { Scenario, ServerPlan, WrongMembership } from "../scenario.js";
 
 /** Lockers have the default settings, and clocks are as wrong as those allow. */
 export const DRIFT_PPM = 5_000;
@@ -27,7 +27,7 @@ export interface Host extends HostRecord {
   readonly process: SimProcess;
   readonly paths: readonly Path[];
   readonly locker: Locker;
-  readonly hasWrongList: boolean;
+  readonly hasWrongMembership: boolean;
 }
 
 export interface Request {
@@ -64,19 +64,19 @@ export class World {
 
   /** The settings of a locker that lists the first `count` servers. */
   deployment(count = this.servers.length): Deployment {
-    const process = createSimProcess(this.kernel, "founder", { ratePpm: 0, wallOffsetMs: 0 });
+    const process = createSimProcess(this.kernel, "setup", { ratePpm: 0, wallOffsetMs: 0 });
     const backends = this.servers
       .slice(0, count)
-      .map((server) => this.#path(process, server).connect("founder"));
+      .map((server) => this.#path(process, server).connect("setup"));
     return resolveOptions({ backends }).deployment;
   }
 
   /** The process that runs on a host. If the last one was killed or is draining, this starts another. */
-  host(name: string, wrongList?: WrongList): Host {
+  host(name: string, wrongMembership?: WrongMembership): Host {
     const current = this.#current.get(name);
     if (current?.endsAtMs === Infinity) return current;
 
-    const host = this.#start(current === undefined ? name : `${current.name}'`, wrongList);
+    const host = this.#start(current === undefined ? name : `${current.name}'`, wrongMembership);
     this.#current.set(name, host);
     this.hosts.push(host);
     return host;
@@ -108,7 +108,7 @@ export class World {
     });
   }
 
-  #start(name: string, wrongList: WrongList | undefined): Host {
+  #start(name: string, wrongMembership: WrongMembership | undefined): Host {
     const ratePpm = this.#dice.pick([-DRIFT_PPM, 0, DRIFT_PPM]);
     const process = createSimProcess(this.kernel, name, { ratePpm, wallOffsetMs: this.#offsetMs() });
     const paths = this.servers.map((server) =>
@@ -116,15 +116,15 @@ export class World {
         this.onRequest({ host, server: server.index, operation, args }),
       ),
     );
-    const { keeps = paths.length, adds = 0 } = wrongList ?? {};
+    const { keeps = paths.length, adds = 0 } = wrongMembership ?? {};
     const added = Array.from({ length: adds }, (_, i) =>
       this.#path(process, this.#createServer(ADDED, paths.length + i)),
     );
     const backends = [...paths.slice(0, keeps), ...added].map((path) => path.connect(name));
-    const hasWrongList = wrongList !== undefined;
-    const maxValidityMs = hasWrongList && keeps >= paths.length && adds === 0 ? 60_000 : undefined;
+    const hasWrongMembership = wrongMembership !== undefined;
+    const maxValidityMs = hasWrongMembership && keeps >= paths.length && adds === 0 ? 60_000 : undefined;
     const locker = createLocker({ backends, system: process.system, label: LABEL, maxValidityMs });
-    const host: Host = { name, process, paths, locker, hasWrongList, endsAtMs: Infinity };
+    const host: Host = { name, process, paths, locker, hasWrongMembership, endsAtMs: Infinity };
 
     const { surprises } = this.history;
     locker.on("released", ({ outcome, ownerHash }) => outcome === "released" && this.onReleased(ownerHash));

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import type { ChangeServersOptions, ServerChange } from "../../../../src/core/admin/change-plan.js";
-import type { Stamp } from "../../../../src/core/protocol/stamp.js";
+import type { StoredMembership } from "../../../../src/core/protocol/membership.js";
 import type { BackendSession, Deployment } from "../../../../src/core/store/backend.js";
 import { createLocker, type Backend } from "../../../../src/index.js";
 import { faulty } from "../../../../src/testing/index.js";
@@ -21,7 +21,7 @@ import {
   loseWrite,
   MISMATCH,
   QUARANTINE_MS,
-  stampsOn,
+  membershipsOn,
   without,
 } from "../locker/servers/scenes.js";
 
@@ -77,15 +77,21 @@ describe("a change", () => {
   test("stamps no server until it has retired all of them", async () => {
     const stage = createStage({ n: 4 });
     await startedClient(stage, { of: ABC });
-    const operator = stage.client({ of: ABD, beforeStamp: (position) => position === 1 && loseWrite() });
+    const operator = stage.client({
+      of: ABD,
+      beforeMembershipWrite: (position) => position === 1 && loseWrite(),
+    });
     await expect(change(stage, operator)).rejects.toThrow(/run it again/);
-    expect(await stampsOn(stage)).toEqual(["retired", OLD, OLD, "retired"]);
+    expect(await membershipsOn(stage)).toEqual(["retired", OLD, OLD, "retired"]);
   });
 
   test("doesn't tell a client that a server which stays was removed", async () => {
     const stage = createStage({ n: 4 });
     await startedClient(stage, { of: ABC });
-    const operator = stage.client({ of: ABD, beforeStamp: (position) => position === 1 && loseWrite() });
+    const operator = stage.client({
+      of: ABD,
+      beforeMembershipWrite: (position) => position === 1 && loseWrite(),
+    });
     await expect(change(stage, operator)).rejects.toThrow(/run it again/);
 
     for (const of of [ABC, ABD]) {
@@ -101,7 +107,10 @@ describe("a change", () => {
     const lease = await frozenHolder(stage, stage.client({ of: ABC }));
     const to = { of: ABD, maxValidityMs: 5_000 };
     let writes = 0;
-    const operator = stage.client({ ...to, beforeStamp: () => writes++ === failing && loseWrite() });
+    const operator = stage.client({
+      ...to,
+      beforeMembershipWrite: () => writes++ === failing && loseWrite(),
+    });
     const remove = removed(stage, [2], [2]);
     await expect(change(stage, operator, { remove })).rejects.toThrow(/run it again/);
 
@@ -131,7 +140,7 @@ describe("a change", () => {
         },
       }));
       const to = { of: DEF, maxValidityMs: 5_000 };
-      const operator = stage.client({ ...to, beforeStamp: count });
+      const operator = stage.client({ ...to, beforeMembershipWrite: count });
       await expect(change(stage, operator, { remove: failingRemove })).rejects.toThrow(/run it again/);
 
       await change(stage, stage.client(to), { remove: removed(stage, ABC) });
@@ -160,7 +169,7 @@ describe("a change", () => {
     const saved: (string | undefined)[] = [];
     const first = stage.memoryBackends[0] as Backend;
     const save: Save = async (how) =>
-      how?.dryRun !== true && saved.push((await stampsOn(stage))[0]) % 2 === 0;
+      how?.dryRun !== true && saved.push((await membershipsOn(stage))[0]) % 2 === 0;
     const saving: Backend = { ...first, open: (deployment) => ({ ...first.open(deployment), save }) };
     const backends = [saving, ...removed(stage, [1, 3])];
     const { admin } = createLocker({ backends, maxValidityMs: 60_000, system: stage.time.process() });
@@ -226,8 +235,9 @@ describe("a change", () => {
       const stage = createStage();
       const lease = await frozenHolder(stage, stage.client());
       let writes = 0;
-      const beforeStamp = (position: number): unknown => writes++ === losing && wipe(stage, [position]);
-      await change(stage, stage.client({ maxValidityMs: 90_000, beforeStamp }));
+      const beforeMembershipWrite = (position: number): unknown =>
+        writes++ === losing && wipe(stage, [position]);
+      await change(stage, stage.client({ maxValidityMs: 90_000, beforeMembershipWrite }));
       await expectWaitsFor(stage, lease, stage.client({ maxValidityMs: 90_000 }));
     },
   );
@@ -235,13 +245,18 @@ describe("a change", () => {
   test("stops at a list that has stamped a server since the plan was made", async () => {
     const stage = createStage({ n: 4 });
     await startedClient(stage, { of: ABC });
-    const beforeStamp = async (position: number, { isRetired }: Stamp): Promise<void> => {
+    const beforeMembershipWrite = async (
+      position: number,
+      { isRetired }: StoredMembership,
+    ): Promise<void> => {
       if (position !== 2 || !isRetired) return;
       wipe(stage, [3]);
       await stage.client({ of: [3] }).locker.admin.bootstrap();
     };
-    await expect(change(stage, stage.client({ of: ABD, beforeStamp }))).rejects.toThrow(/run it again/);
-    expect((await stampsOn(stage))[3]).toBe("b4");
+    await expect(change(stage, stage.client({ of: ABD, beforeMembershipWrite }))).rejects.toThrow(
+      /run it again/,
+    );
+    expect((await membershipsOn(stage))[3]).toBe("b4");
   });
 
   test("of settings alone keeps long locks, and so needs no force", async () => {
@@ -272,7 +287,7 @@ describe("a change", () => {
     const stage = createStage({ n: 4 });
     await startedClient(stage, { of: ABC });
     await change(stage, stage.client({ maxValidityMs: 5_000, of: ABD }));
-    expect(await stampsOn(stage)).toEqual([NEW, NEW, OLD, NEW]);
+    expect(await membershipsOn(stage)).toEqual([NEW, NEW, OLD, NEW]);
   });
 
   test.for<ClientOptions>([{}, { maxValidityMs: 5_000 }])(
@@ -314,14 +329,14 @@ describe("a change", () => {
     const stage = createStage({ n: 6 });
     const production = await startedClient(stage, { of: ABC });
     const staging = await startedClient(stage, { of: DEF });
-    const { stamp } = await stage.session(0).readStamp({ readOnly: true });
-    const { identity } = await stage.session(3).readStamp({ readOnly: true });
+    const { membership } = await stage.session(0).readMembership({ readOnly: true });
+    const { identity } = await stage.session(3).readMembership({ readOnly: true });
     const copy = {
       incarnation: identity?.incarnation as string,
-      stamp: stamp as Stamp,
+      membership: membership as StoredMembership,
       skipsQuarantine: false,
     };
-    await stage.session(3).writeStamp(copy);
+    await stage.session(3).writeMembership(copy);
 
     await expect(change(stage, staging)).rejects.toThrow(
       /servers known to b4 .*never remove them.*changing-servers\.md/,
@@ -351,9 +366,9 @@ describe("a change", () => {
 
 describe("a change is refused, and changes no stamp,", () => {
   async function expectRefusal(stage: Stage, attempt: () => Promise<unknown>, error: object): Promise<void> {
-    const before = await stampsOn(stage);
+    const before = await membershipsOn(stage);
     await expect(attempt()).rejects.toMatchObject(error);
-    expect(await stampsOn(stage)).toEqual(before);
+    expect(await membershipsOn(stage)).toEqual(before);
   }
   const TOO_FEW = { code: "INVALID_OPTION", option: "remove" };
 
@@ -529,7 +544,7 @@ describe("a change is refused, and changes no stamp,", () => {
       await expectRefusal(stage, () => change(stage, operator, options), { option: "listId" });
 
       await change(stage, stage.client({ of: ABD, listId: "pinned-2" }), options);
-      expect(await stampsOn(stage)).toEqual([NEW, NEW, OLD, NEW]);
+      expect(await membershipsOn(stage)).toEqual([NEW, NEW, OLD, NEW]);
     },
   );
 

@@ -158,7 +158,7 @@ describe("checkHealth", () => {
       const { stage } = await startedStage();
       stage.memoryBackends[0]?.restart("lost");
       await stage.wait(stage.client().locker.admin.checkHealth({ startsRecovery }));
-      expect((await stage.session(0).status()).identity.stamp !== undefined).toBe(startsRecovery);
+      expect((await stage.session(0).status()).identity.membership !== undefined).toBe(startsRecovery);
     },
   );
 });

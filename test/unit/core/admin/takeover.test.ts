@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import type { ChangeServersOptions, ServerChange } from "../../../../src/core/admin/change-plan.js";
 import { ANY_DEPLOYMENT, createStage, type ClientOptions, type Stage } from "../locker/stage.js";
-import { frozenHolder, loseWrite, MISMATCH, QUARANTINE_MS, stampsOn } from "../locker/servers/scenes.js";
+import { frozenHolder, loseWrite, MISMATCH, QUARANTINE_MS, membershipsOn } from "../locker/servers/scenes.js";
 
 /** What commit 189970f9 wrote to three Redis servers, apart from a longer `maxValidityMs`. */
 const RECORDS = [
@@ -65,12 +65,12 @@ test.for([0, 1, 2, 3, 4, 5])("a takeover can be repeated after write %i has fail
   const stage = createStage();
   await store(stage, RECORDS);
   let writes = 0;
-  await expect(takeOver(stage, { beforeStamp: () => writes++ === failing && loseWrite() })).rejects.toThrow(
-    /run it again/,
-  );
+  await expect(
+    takeOver(stage, { beforeMembershipWrite: () => writes++ === failing && loseWrite() }),
+  ).rejects.toThrow(/run it again/);
 
   await takeOver(stage, {});
-  expect(await stampsOn(stage)).toEqual(["b1 b2 b3", "b1 b2 b3", "b1 b2 b3"]);
+  expect(await membershipsOn(stage)).toEqual(["b1 b2 b3", "b1 b2 b3", "b1 b2 b3"]);
 });
 
 const withVoters = (voters: string, pending = "-"): string =>
@@ -87,11 +87,11 @@ test.for<[string, boolean, readonly string[]]>([
 ])("a takeover that reaches %s goes ahead: %s", async ([, goesAhead, records]) => {
   const stage = createStage({ n: records.length });
   await store(stage, records);
-  const before = await stampsOn(stage);
+  const before = await membershipsOn(stage);
   const outcome = await takeOver(stage, {}, { force: true }).catch((error: unknown) => error);
 
   expect(outcome).toMatchObject(
     goesAhead ? { isUpgrade: true } : { code: "INVALID_OPTION", option: "remove" },
   );
-  expect((await stampsOn(stage)).join() === before.join()).toBe(!goesAhead);
+  expect((await membershipsOn(stage)).join() === before.join()).toBe(!goesAhead);
 });

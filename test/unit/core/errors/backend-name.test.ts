@@ -1,13 +1,13 @@
 import { expect, test } from "vitest";
 import { createLocker } from "../../../../src/core/api/create-locker.js";
-import { stampedAddressOf } from "../../../../src/core/options/list.js";
+import { storedAddressOf } from "../../../../src/core/options/membership.js";
 import { addressOf } from "../../../../src/core/store/address.js";
 import { memory } from "../../../../src/backends/memory.js";
 import { createStage } from "../locker/stage.js";
 
 test("the kind in a name doesn't change the address that a stamp stores", () => {
   const address = addressOf({ server: undefined, namespace: [] });
-  expect(stampedAddressOf({ ...memory(), kind: "mysql", name: "mysql:b:1", address })).toBe("b:1");
+  expect(storedAddressOf({ ...memory(), kind: "mysql", name: "mysql:b:1", address })).toBe("b:1");
 });
 
 test("an operator may leave out the kind, unless that is ambiguous", async () => {

@@ -2,8 +2,8 @@ import { fc } from "../../../support/fast-check.js";
 import { describe, expect, test } from "vitest";
 import {
   metadataOf,
-  metadataStamped,
-  hasOtherStamp,
+  metadataWithMembership,
+  hasOtherMembership,
   quarantineLeftMs,
   intactForMs,
   longestAttemptMs,
@@ -20,13 +20,19 @@ import {
   isAfterEviction,
   type Metadata,
 } from "../../../../src/core/protocol/metadata-format.js";
-import { stampOf } from "../../../../src/core/protocol/stamp.js";
+import { toStored } from "../../../../src/core/protocol/membership.js";
 
 const FIGURES = { maxValidityMs: 60_000 };
-const LIST = { id: "1a2b", servers: ["a:1/0/ql", "b:1/0/ql", "c:1/0/ql"], durable: 0, quorum: 2, ...FIGURES };
-const STAMP = stampOf(LIST);
+const MEMBERSHIP = {
+  id: "1a2b",
+  servers: ["a:1/0/ql", "b:1/0/ql", "c:1/0/ql"],
+  durable: 0,
+  quorum: 2,
+  ...FIGURES,
+};
+const STORED = toStored(MEMBERSHIP);
 const EXPECTED: MetadataExpectation = {
-  list: LIST,
+  membership: MEMBERSHIP,
   durability: "volatile",
   origin: "run1.hist1",
   quarantineMs: 62_000,
@@ -34,29 +40,29 @@ const EXPECTED: MetadataExpectation = {
 const FRESH = { id: "c0ffee", nowMs: 1_000, wallMs: 5_000_000 };
 
 /** The record of a server that has just been stamped. */
-function stamped(expected: MetadataExpectation = EXPECTED, fresh = FRESH): Metadata {
+function justSetUp(expected: MetadataExpectation = EXPECTED, fresh = FRESH): Metadata {
   const blank = metadataOf(undefined, expected, { ...fresh, id: "0" });
-  const write = { incarnation: blank.incarnation, stamp: STAMP, skipsQuarantine: false };
-  return metadataStamped(blank, write, { expected, fresh }) ?? expect.fail("it has that incarnation");
+  const write = { incarnation: blank.incarnation, membership: STORED, skipsQuarantine: false };
+  return metadataWithMembership(blank, write, { expected, fresh }) ?? expect.fail("it has that incarnation");
 }
 
-const stamps = fc
+const memberships = fc
   .record({
     id: fc.stringMatching(/^\w[\w.-]{0,9}$/),
     servers: fc.array(fc.stringMatching(/^\w[!-:<-~]{0,20}$/), { maxLength: 5 }),
     durable: fc.nat(31),
     quorum: fc.nat(31),
     maxValidityMs: fc.integer({ min: 50, max: 86_400_000 }),
-    founders: fc.array(fc.stringMatching(/^[0-9a-f]{16}$/), { maxLength: 5 }),
+    initialMembers: fc.array(fc.stringMatching(/^[0-9a-f]{16}$/), { maxLength: 5 }),
     isRetired: fc.boolean(),
   })
-  .map((stamp) => (stamp.isRetired ? { ...stamp, founders: [] } : stamp));
+  .map((membership) => (membership.isRetired ? { ...membership, initialMembers: [] } : membership));
 
 const records: fc.Arbitrary<Metadata> = fc.record({
   incarnation: fc.stringMatching(/^[vdo]\.[\w.]{0,20}\.[0-9a-f]{4}$/),
   quarantinedUntil: fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
   quarantineMs: fc.nat(),
-  stamp: fc.option(stamps, { nil: undefined }),
+  membership: fc.option(memberships, { nil: undefined }),
   intactSinceMs: fc.option(fc.nat(FRESH.wallMs), { nil: undefined }),
   newerFields: fc.option(fc.stringMatching(/^[\w=.-]{1,9}( [\w=.-]{1,9}){0,3}$/), { nil: undefined }),
 });
@@ -71,7 +77,7 @@ describe("a metadata record", () => {
   });
 
   test("passes to a successor with its quarantine and its time of data loss, but only from the predecessor", () => {
-    const found = stamped();
+    const found = justSetUp();
     const later = { ...FRESH, id: "beef", nowMs: 9_000 };
     const after = (predecessor: string) =>
       metadataOf(found, { ...EXPECTED, origin: "next", predecessor }, later);
@@ -83,7 +89,7 @@ describe("a metadata record", () => {
   test("belongs to an origin only if its incarnation begins with that origin", () => {
     const origins = ["run.repl", "run.repl.0", "repl", "run.rep", "other"];
     const expected = { ...EXPECTED, origin: "run.repl", losses: 0 };
-    const metadata = { ...stamped(expected), newerFields: "a.other.b" };
+    const metadata = { ...justSetUp(expected), newerFields: "a.other.b" };
     const own = ["run.repl", "run.repl.0"];
     expect(origins.filter((origin) => isIncarnationOf(origin, metadata.incarnation))).toEqual(own);
     expect(origins.filter((origin) => isRecordOf(origin, formatMetadata(metadata)))).toEqual(own);
@@ -119,13 +125,17 @@ describe("a metadata record", () => {
   });
 
   test("of another origin passes its stamp on to the new record", () => {
-    const before = stamped({ ...EXPECTED, origin: "run1.hist10" });
+    const before = justSetUp({ ...EXPECTED, origin: "run1.hist10" });
     const made = metadataOf(before, EXPECTED, { ...FRESH, id: "beef", nowMs: 5_000 });
-    expect(made).toMatchObject({ incarnation: "v.run1.hist1.beef", stamp: STAMP, quarantinedUntil: 67_000 });
+    expect(made).toMatchObject({
+      incarnation: "v.run1.hist1.beef",
+      membership: STORED,
+      quarantinedUntil: 67_000,
+    });
   });
 
   test("gets a new incarnation after a loss: at once if in service, otherwise once half the quarantine has passed", () => {
-    const before = { ...stamped({ ...EXPECTED, losses: 1 }), quarantinedUntil: 0 };
+    const before = { ...justSetUp({ ...EXPECTED, losses: 1 }), quarantinedUntil: 0 };
     const made = metadataOf(before, { ...EXPECTED, losses: 2 }, { ...FRESH, id: "beef", nowMs: 5_000 });
     expect(made).toMatchObject({
       incarnation: "v.run1.hist1.2.beef",
@@ -140,7 +150,7 @@ describe("a metadata record", () => {
   });
 
   test('is in service at once if data is never lost ("off")', () => {
-    const made = stamped({ ...EXPECTED, durability: "off", origin: "" });
+    const made = justSetUp({ ...EXPECTED, durability: "off", origin: "" });
     expect(made).toMatchObject({ incarnation: "o.c0ffee", quarantinedUntil: 0 });
     expect(metadataOf(made, { ...EXPECTED, durability: "off", origin: "" }, FRESH)).toBe(made);
   });
@@ -159,37 +169,43 @@ describe("a metadata record", () => {
     { durability: "off" },
     ...[{ id: "other" }, { servers: ["a"] }, { durable: 1 }, { quorum: 3 }, { maxValidityMs: 1 }].map(
       (other) => ({
-        list: { ...LIST, ...other },
+        membership: { ...MEMBERSHIP, ...other },
       }),
     ),
   ])("has another stamp for a client with %j, who leaves it alone even after a restart", (other) => {
-    const made = stamped();
-    expect(hasOtherStamp(made, { ...EXPECTED, ...other })).toBe(true);
+    const made = justSetUp();
+    expect(hasOtherMembership(made, { ...EXPECTED, ...other })).toBe(true);
     expect(metadataOf(made, { ...EXPECTED, ...other, origin: "run2" }, FRESH)).toBe(made);
   });
 
   test("has no other stamp for a client that only has other names or clocks, unless it is retired", () => {
-    const expected = { ...EXPECTED, list: { ...LIST, servers: ["x", "y", "z"] }, quarantineMs: 1 };
-    expect(hasOtherStamp(stamped(), expected)).toBe(false);
-    expect(hasOtherStamp({ ...stamped(), stamp: { ...STAMP, isRetired: true } }, expected)).toBe(true);
+    const expected = {
+      ...EXPECTED,
+      membership: { ...MEMBERSHIP, servers: ["x", "y", "z"] },
+      quarantineMs: 1,
+    };
+    expect(hasOtherMembership(justSetUp(), expected)).toBe(false);
+    expect(hasOtherMembership({ ...justSetUp(), membership: { ...STORED, isRetired: true } }, expected)).toBe(
+      true,
+    );
   });
 
   test("only accepts a stamp for its own incarnation, and then starts another", () => {
     fc.assert(
       fc.property(records, fc.string(), fc.boolean(), (each, other, skipsQuarantine) => {
-        const stampFor = (incarnation: string) =>
-          metadataStamped(
+        const membershipFor = (incarnation: string) =>
+          metadataWithMembership(
             each,
-            { incarnation, stamp: STAMP, skipsQuarantine },
+            { incarnation, membership: STORED, skipsQuarantine },
             { expected: EXPECTED, fresh: FRESH },
           );
         fc.pre(other !== each.incarnation);
-        expect(stampFor(other)).toBeUndefined();
-        expect(stampFor(each.incarnation)).toEqual({
+        expect(membershipFor(other)).toBeUndefined();
+        expect(membershipFor(each.incarnation)).toEqual({
           incarnation: "v.run1.hist1.c0ffee",
           quarantinedUntil: skipsQuarantine ? 0 : 63_000,
           quarantineMs: 62_000,
-          stamp: STAMP,
+          membership: STORED,
           intactSinceMs: skipsQuarantine ? undefined : FRESH.wallMs,
           newerFields: each.newerFields,
         });
@@ -201,12 +217,12 @@ describe("a metadata record", () => {
     const evicting = (losses: number) => ({ ...EXPECTED, losses, hasEvicted: true });
     const blank = metadataOf(undefined, evicting(1), FRESH);
     expect(metadataOf(blank, evicting(2), { ...FRESH, id: "beef", nowMs: 900_000 })).toBe(blank);
-    expect(isAfterEviction(stamped(evicting(2)).incarnation)).toBe(true);
+    expect(isAfterEviction(justSetUp(evicting(2)).incarnation)).toBe(true);
   });
 });
 
 describe("a clock that was set back", () => {
-  const made = stamped(EXPECTED, { ...FRESH, id: "c0ffee", nowMs: 7_200_000 });
+  const made = justSetUp(EXPECTED, { ...FRESH, id: "c0ffee", nowMs: 7_200_000 });
 
   test("caps the quarantine at one full quarantine from now, and leaves the rest of the metadata record alone", () => {
     const capped = metadataOf(made, EXPECTED, {
@@ -249,11 +265,11 @@ describe("a clock that was set back", () => {
 });
 
 test("a loss that is no eviction is recorded at once, even early in a quarantine", () => {
-  const flushing = stamped({ ...EXPECTED, losses: 0 });
+  const flushing = justSetUp({ ...EXPECTED, losses: 0 });
   expect(metadataOf(flushing, { ...EXPECTED, losses: 7 }, FRESH).incarnation).not.toBe(flushing.incarnation);
 });
 
-const IN_SERVICE: Metadata = { ...stamped(), incarnation: "v.run1.hist1.0.id", quarantinedUntil: 0 };
+const IN_SERVICE: Metadata = { ...justSetUp(), incarnation: "v.run1.hist1.0.id", quarantinedUntil: 0 };
 
 test("the length of a quarantine is stored, rounded down", () => {
   expect(parseMetadata(formatMetadata({ ...IN_SERVICE, quarantineMs: 62_000.9 }))?.quarantineMs).toBe(62_000);
@@ -287,7 +303,7 @@ describe("after a data loss, the record", () => {
   });
 
   test("is blank if it is missing, even on a server with a predecessor", () => {
-    expect(metadataOf(undefined, { ...EXPECTED, predecessor: "run0" }, FRESH).stamp).toBeUndefined();
+    expect(metadataOf(undefined, { ...EXPECTED, predecessor: "run0" }, FRESH).membership).toBeUndefined();
   });
 });
 
@@ -307,35 +323,35 @@ describe("the time since which a server has kept its locks", () => {
     });
 
   test("is its start if it shows no sign of a loss, and otherwise now, while the quarantine always begins now", () => {
-    expect([ageOf(stamped(RUNNING)), ageOf(stamped(), 5)]).toEqual([900_000, 5]);
-    expect(stamped(RUNNING).quarantinedUntil).toBe(63_000);
+    expect([ageOf(justSetUp(RUNNING)), ageOf(justSetUp(), 5)]).toEqual([900_000, 5]);
+    expect(justSetUp(RUNNING).quarantinedUntil).toBe(63_000);
 
-    const fromSnapshot = { ...stamped(), intactSinceMs: 1 };
+    const fromSnapshot = { ...justSetUp(), intactSinceMs: 1 };
     expect(ageOf(metadataOf(fromSnapshot, { ...RUNNING, origin: "run2" }, FRESH))).toBe(900_000);
   });
 
   test("is now after an operator's stamp, and no later incarnation moves it back", () => {
-    const current = stamped(RUNNING);
-    const write = { incarnation: current.incarnation, stamp: STAMP, skipsQuarantine: false };
-    const changed = metadataStamped(current, write, { expected: RUNNING, fresh: FRESH });
+    const current = justSetUp(RUNNING);
+    const write = { incarnation: current.incarnation, membership: STORED, skipsQuarantine: false };
+    const changed = metadataWithMembership(current, write, { expected: RUNNING, fresh: FRESH });
     expect([ageOf(changed), ageOf(metadataOf(changed, { ...RUNNING, origin: "other" }, FRESH))]).toEqual([
       0, 0,
     ]);
   });
 
   test("doesn't exist without a restart guard", () => {
-    expect(ageOf(stamped({ ...RUNNING, durability: "off" }))).toBe(Infinity);
+    expect(ageOf(justSetUp({ ...RUNNING, durability: "off" }))).toBe(Infinity);
   });
 
   test("is the start of the quarantine if an older version has copied the field into a new incarnation", () => {
-    const copied = formatMetadata(stamped(RUNNING)).replace("c0ffee", "beef");
+    const copied = formatMetadata(justSetUp(RUNNING)).replace("c0ffee", "beef");
     expect(copied).toMatch(/ intact=\S*c0ffee\/4100000$/);
     expect(ageOf(parseMetadata(copied), 7)).toBe(7);
     expect(formatMetadata(parseMetadata(copied) as Metadata)).not.toContain("intact=");
   });
 
   test("starts over if the clock has been set back by more than a quarantine", () => {
-    const found = { ...stamped(), quarantinedUntil: 0 };
+    const found = { ...justSetUp(), quarantinedUntil: 0 };
     const after = (backMs: number) =>
       metadataOf(found, EXPECTED, { ...FRESH, wallMs: FRESH.wallMs - backMs });
     expect(after(62_000)).toBe(found);

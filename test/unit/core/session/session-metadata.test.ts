@@ -1,10 +1,10 @@
 import { expect, test } from "vitest";
-import { listOf, stampOf } from "../../../../src/core/protocol/stamp.js";
+import { membershipOf, toStored } from "../../../../src/core/protocol/membership.js";
 import { SessionMetadata } from "../../../../src/core/session/session-metadata.js";
 import { ANY_DEPLOYMENT } from "../locker/stage.js";
 
 const NOW = { atLeastMs: 1_000, atMostMs: 1_000 };
-const STAMP = stampOf(listOf(ANY_DEPLOYMENT));
+const MEMBERSHIP = toStored(membershipOf(ANY_DEPLOYMENT));
 
 /** A durable server that only has a metadata record. A test may change any of its fields. */
 function setUp() {
@@ -40,12 +40,16 @@ test("a missing metadata record is replaced by a new incarnation each time", asy
 
 test("a record from another origin gets a new incarnation and a quarantine, and keeps its stamp", async () => {
   const { server, session, incarnation } = setUp();
-  await session.writeStamp({ incarnation: await incarnation(), stamp: STAMP, skipsQuarantine: true });
+  await session.writeMembership({
+    incarnation: await incarnation(),
+    membership: MEMBERSHIP,
+    skipsQuarantine: true,
+  });
   const before = await incarnation();
 
   server.origin = "elsewhere";
   const { kind, identity } = await session.status();
-  expect([kind, identity.stamp]).toEqual(["quarantined", STAMP]);
+  expect([kind, identity.membership]).toEqual(["quarantined", MEMBERSHIP]);
   expect(identity.incarnation).not.toContain(before.split(".").at(-1));
 });
 

@@ -14,7 +14,7 @@ import { memory } from "../../../../src/backends/memory.js";
 import { formatDetached } from "../../../../src/core/locker/lease/detached-lock.js";
 import { formatMetadata, parseMetadata } from "../../../../src/core/protocol/metadata-format.js";
 import { longTtlMark, ownerSuffix, runSuffix } from "../../../../src/core/protocol/owner.js";
-import { isVouchedFor } from "../../../../src/core/protocol/stamp.js";
+import { isVouchedFor } from "../../../../src/core/protocol/membership.js";
 import { addressOf, serverAt } from "../../../../src/core/store/address.js";
 import type { Locker } from "../../../../src/index.js";
 import { ANY_DEPLOYMENT, createStage } from "../locker/stage.js";
@@ -56,40 +56,45 @@ test("derives the same names and texts as ever", () => {
 });
 
 test("derives the same lists as ever, on any host", () => {
-  const listOf = (...hosts: readonly string[]) => {
+  const membershipOf = (...hosts: readonly string[]) => {
     const backends = hosts.map((host, i) => ({
       ...memory({ name: `db-${i}` }),
       address: addressOf({ server: serverAt({ host, port: 5432 }), namespace: ["app", "my locks;"] }),
     }));
     return resolveOptions({ backends }).deployment.list;
   };
-  expect(listOf("b.internal", "127.0.0.1", "A.internal")).toEqual({
+  expect(membershipOf("b.internal", "127.0.0.1", "A.internal")).toEqual({
     id: "0a5af5f8a2fb",
     servers: ["a.internal", "b.internal", "localhost"].map((host) => `${host}:5432/app/my?locks?`),
     durable: 0,
     quorum: 2,
   });
-  expect(listOf("a.internal").id).toBe("single");
-  expect(listOf("x".repeat(300)).servers).toEqual([`${"x".repeat(200)}~7cdf7b86ed98`]);
+  expect(membershipOf("a.internal").id).toBe("single");
+  expect(membershipOf("x".repeat(300)).servers).toEqual([`${"x".repeat(200)}~7cdf7b86ed98`]);
   expect(shortHash("v.run.0.c0ffee", 16)).toBe("217394a3018aa59c");
 });
 
 test.each([
   ["blank", undefined],
-  ["1a2b/1/2/30000 a:1/ql;b:1/ql;c:1/ql f1;f2", { founders: ["f1", "f2"], isRetired: false }],
-  ["1a2b/1/2/30000 a:1/ql;b:1/ql;c:1/ql -", { founders: [], isRetired: false }],
-  ["1a2b/1/2/30000 a:1/ql;b:1/ql;c:1/ql retired", { founders: [], isRetired: true }],
-])("reads and writes every field of a metadata record with the stamp %s", (stampText, state) => {
-  const text = `ql1 v.run.0.c0ffee 9000 33000 ${stampText}`;
-  const list = {
+  ["1a2b/1/2/30000 a:1/ql;b:1/ql;c:1/ql f1;f2", { initialMembers: ["f1", "f2"], isRetired: false }],
+  ["1a2b/1/2/30000 a:1/ql;b:1/ql;c:1/ql -", { initialMembers: [], isRetired: false }],
+  ["1a2b/1/2/30000 a:1/ql;b:1/ql;c:1/ql retired", { initialMembers: [], isRetired: true }],
+])("reads and writes every field of a metadata record with the stamp %s", (membershipText, state) => {
+  const text = `ql1 v.run.0.c0ffee 9000 33000 ${membershipText}`;
+  const agreed = {
     id: "1a2b",
     servers: ["a:1/ql", "b:1/ql", "c:1/ql"],
     durable: 1,
     quorum: 2,
     maxValidityMs: 30_000,
   };
-  const stamp = state && { ...list, ...state };
-  const metadata = { incarnation: "v.run.0.c0ffee", quarantinedUntil: 9_000, quarantineMs: 33_000, stamp };
+  const membership = state && { ...agreed, ...state };
+  const metadata = {
+    incarnation: "v.run.0.c0ffee",
+    quarantinedUntil: 9_000,
+    quarantineMs: 33_000,
+    membership,
+  };
   expect([parseMetadata(text), formatMetadata(metadata)]).toEqual([metadata, text]);
 });
 
@@ -97,7 +102,10 @@ test("reads and writes the time since which a server has kept its locks", () => 
   const text =
     "ql1 v.run.0.0123456789abcdef0123 0 33000 1a2b/0/1/30000 a:1/ql f1;unvouched intact=456789abcdef0123/7000";
   const metadata = parseMetadata(text) ?? expect.fail("no record");
-  expect([metadata.intactSinceMs, metadata.stamp && isVouchedFor(metadata.stamp)]).toEqual([7_000, false]);
+  expect([metadata.intactSinceMs, metadata.membership && isVouchedFor(metadata.membership)]).toEqual([
+    7_000,
+    false,
+  ]);
   expect(formatMetadata(metadata)).toBe(text);
 });
 

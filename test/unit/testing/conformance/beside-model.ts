@@ -13,7 +13,7 @@
 import { fc } from "../../../support/fast-check.js";
 import type { BackendIdentity, BackendSession, KeyRecord } from "../../../../src/core/store/backend.js";
 import { memory } from "../../../../src/backends/memory.js";
-import { listOf, stampOf, type Stamp } from "../../../../src/core/protocol/stamp.js";
+import { membershipOf, toStored, type StoredMembership } from "../../../../src/core/protocol/membership.js";
 import { longestAttemptMs } from "../../../../src/core/protocol/metadata.js";
 import { isLongLock } from "../../../../src/core/protocol/owner.js";
 import { higherFence } from "../../../../src/core/protocol/token.js";
@@ -73,7 +73,7 @@ type Step =
   | { readonly turn: readonly Operation[]; readonly by: Asker }
   | { readonly op: "status" | "quarantine"; readonly by: Asker }
   | {
-      readonly op: "writeStamp";
+      readonly op: "writeMembership";
       readonly by: Asker;
       readonly isOld: boolean;
       readonly skipsQuarantine: boolean;
@@ -128,7 +128,7 @@ const turn = fc.record({
 const ofMemory = fc.oneof(
   fc.record({ op: fc.constantFrom("status" as const, "quarantine" as const), by }),
   fc.record({
-    op: fc.constant("writeStamp" as const),
+    op: fc.constant("writeMembership" as const),
     by,
     isOld: fc.boolean(),
     skipsQuarantine: fc.boolean(),
@@ -182,9 +182,9 @@ async function play(steps: readonly Step[], setup: Setup, seen?: Set<string>): P
   const { compare, restart, judge, model } = await bothSides(setup, seen);
   // The first session writes the metadata record.
   await compare("first", [(session) => session.status()], "status");
-  const stamp = stampOf(listOf(context.deployment));
-  const first = { op: "writeStamp", by: "first", isOld: false, skipsQuarantine: true } as const;
-  await compare("first", [memoryRequestOf(first, stamp)], first);
+  const membership = toStored(membershipOf(context.deployment));
+  const first = { op: "writeMembership", by: "first", isOld: false, skipsQuarantine: true } as const;
+  await compare("first", [memoryRequestOf(first, membership)], first);
   await compare("first", [(session) => session.status()], "status");
   const ttlsMs = TTLS_MS[time === undefined ? "real" : "virtual"];
   for (const step of steps) {
@@ -205,7 +205,7 @@ async function play(steps: readonly Step[], setup: Setup, seen?: Set<string>): P
       await compare("first", [...requests.keys()].map(inspectOf), step);
       if (judge.hidesCounterTimes) await judge.checkStored([...requests.keys()], model);
     } else {
-      await compare(step.by, [memoryRequestOf(step, stamp)], step);
+      await compare(step.by, [memoryRequestOf(step, membership)], step);
       await compare("first", [(session) => session.status()], step);
     }
   }
@@ -318,13 +318,13 @@ function requestOf(drawn: Operation, { key, record, proposal: now, skewMs, ttlsM
 
 function memoryRequestOf(
   step: Exclude<Step, { turn: unknown } | { waitMs: unknown } | { restart: unknown }>,
-  stamp: Stamp,
+  membership: StoredMembership,
 ): Request {
   if ("isOld" in step) {
     const { isOld, skipsQuarantine } = step;
     return async (session, incarnations) => {
       const incarnation = incarnations.at(isOld ? -2 : -1) ?? "none";
-      return (await session.writeStamp({ incarnation, stamp, skipsQuarantine })) !== undefined;
+      return (await session.writeMembership({ incarnation, membership, skipsQuarantine })) !== undefined;
     };
   }
   return (session) => session[step.op]();
@@ -356,6 +356,6 @@ async function answerOf({ sessions, incarnations }: Side, asker: Asker, request:
   return {
     ...rest,
     incarnationIndex: incarnations.indexOf(identity.incarnation),
-    stamp: text(identity.stamp),
+    membership: text(identity.membership),
   };
 }

@@ -278,25 +278,25 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
     list: async (asked) => ({ ...(await sound.list(asked)), next: undefined }),
   })),
   "stamps whatever its incarnation": session((sound) => ({
-    async writeStamp(write) {
-      const { identity } = await sound.readStamp({ readOnly: false });
-      return sound.writeStamp({ ...write, incarnation: identity?.incarnation ?? "" });
+    async writeMembership(write) {
+      const { identity } = await sound.readMembership({ readOnly: false });
+      return sound.writeMembership({ ...write, incarnation: identity?.incarnation ?? "" });
     },
   })),
   "starts no quarantine with a stamp": session((sound) => ({
-    writeStamp: (write) => sound.writeStamp({ ...write, skipsQuarantine: true }),
+    writeMembership: (write) => sound.writeMembership({ ...write, skipsQuarantine: true }),
   })),
   "quarantines a founder": session((sound) => ({
-    async writeStamp(write) {
-      const skipsQuarantine = write.skipsQuarantine && write.stamp.founders.length === 0;
-      return sound.writeStamp({ ...write, skipsQuarantine });
+    async writeMembership(write) {
+      const skipsQuarantine = write.skipsQuarantine && write.membership.initialMembers.length === 0;
+      return sound.writeMembership({ ...write, skipsQuarantine });
     },
   })),
   "has no room for a long stamp": session((sound) => ({
-    writeStamp: ({ stamp, ...write }) =>
-      sound.writeStamp({
+    writeMembership: ({ membership, ...write }) =>
+      sound.writeMembership({
         ...write,
-        stamp: { ...stamp, servers: stamp.servers.map((each) => each.slice(0, 99)) },
+        membership: { ...membership, servers: membership.servers.map((each) => each.slice(0, 99)) },
       }),
   })),
   "lets its first reader stamp it": session((sound) => ({

@@ -35,17 +35,17 @@ export function without(stage: Stage, positions: readonly number[], options: Cli
   return client;
 }
 
-/** For `beforeStamp`. */
+/** For `beforeMembershipWrite`. */
 export function loseWrite(): never {
   throw new BackendError("BACKEND_NOT_CONNECTED", { backend: "b", detail: "the write was lost" });
 }
 
 /** The list that each server is stamped for, as in "b1 b2 b3", or else "blank" or "retired". */
-export function stampsOn(stage: Stage): Promise<readonly string[]> {
-  const stampOn = async (_: unknown, index: number): Promise<string> => {
-    const { stamp } = await stage.session(index).readStamp({ readOnly: true });
-    if (stamp === undefined) return "blank";
-    return stamp.isRetired ? "retired" : stamp.servers.join(" ");
+export function membershipsOn(stage: Stage): Promise<readonly string[]> {
+  const membershipOn = async (_: unknown, index: number): Promise<string> => {
+    const { membership } = await stage.session(index).readMembership({ readOnly: true });
+    if (membership === undefined) return "blank";
+    return membership.isRetired ? "retired" : membership.servers.join(" ");
   };
-  return Promise.all(stage.memoryBackends.map(stampOn));
+  return Promise.all(stage.memoryBackends.map(membershipOn));
 }

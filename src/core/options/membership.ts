@@ -1,4 +1,6 @@
-/** Derives the list that a locker's stamp names (`protocol/stamp.ts`). This is part of the stored format. */
+/**
+ * Derives the list that a locker's stamp names (`protocol/membership.ts`). This is part of the stored format.
+ */
 import { hash } from "node:crypto";
 import { nameWithoutKind } from "../errors/backend-name.js";
 import { InvalidOptionError } from "../errors/errors.js";
@@ -12,16 +14,16 @@ const LIST_ID = /^\w[\w.-]{0,63}$/;
 /** With the most backends, the metadata record must still fit into MySQL's 8 KB. */
 const MAX_ADDRESS_LENGTH = 200;
 
-interface ListOptions {
+interface MembershipOptions {
   readonly listId: string | undefined;
   readonly quorum: number;
   readonly restartGuard: RestartGuard;
 }
 
 /** The order of the backends doesn't matter. Throws `INVALID_OPTION`. */
-export function resolveList(
+export function resolveMembership(
   backends: readonly Backend[],
-  { listId, quorum, restartGuard }: ListOptions,
+  { listId, quorum, restartGuard }: MembershipOptions,
 ): Deployment["list"] {
   if (listId !== undefined && (typeof listId !== "string" || !LIST_ID.test(listId))) {
     const rule = 'at most 64 letters, digits, "_", "." and "-", starting with none of the last two';
@@ -31,7 +33,7 @@ export function resolveList(
   const durable = restartGuard === "off" ? [] : backends.filter(({ capabilities }) => capabilities.durable);
   return {
     id: listId ?? defaultIdOf(backends),
-    servers: backends.map(stampedAddressOf).sort(),
+    servers: backends.map(storedAddressOf).sort(),
     durable: durable.length,
     quorum,
   };
@@ -43,7 +45,7 @@ export function defaultIdOf(backends: readonly Backend[]): string {
 }
 
 /** A backend's address as a stamp stores it, and as errors show it, such as "10.0.0.1:6379/0/ql". */
-export function stampedAddressOf(backend: Backend): string {
+export function storedAddressOf(backend: Backend): string {
   const address = fullAddressOf(backend);
   const readable = address
     .replace(/ \[(.*)\]$/s, (_, namespace: string) => namespace && `/${namespace.replaceAll(",", "/")}`)

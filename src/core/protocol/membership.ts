@@ -7,11 +7,11 @@
  * stamp is blank. It is new, or has lost its data.
  *
  * This file decides which blank servers a client may stamp. Only an operator overwrites a stamp
- * (`list-change.ts`).
+ * (`membership-change.ts`).
  */
 
 /** What all clients of the same servers must agree on. */
-export interface List {
+export interface Membership {
   /** A hash of the addresses, or the `listId` option. */
   readonly id: string;
   /**
@@ -28,20 +28,20 @@ export interface List {
   readonly maxValidityMs: number;
 }
 
-export interface Stamp extends List {
+export interface StoredMembership extends Membership {
   /**
    * The incarnations that were blank when the list was first used. They have never voted, so they can't have
    * lost a lock. The last entry may be {@link UNVOUCHED}.
    */
-  readonly founders: readonly string[];
+  readonly initialMembers: readonly string[];
   /** `change-servers` has taken the server out of service, so it votes for nobody. */
   readonly isRetired: boolean;
 }
 
 /** The quorum in a stamp that names no list, such as that of a server that was blank when it was retired. */
-export const NO_LIST = 0;
+export const NO_MEMBERSHIP = 0;
 
-export function isSameList(a: List, b: List): boolean {
+export function isSameMembership(a: Membership, b: Membership): boolean {
   return (
     a.id === b.id &&
     a.servers.length === b.servers.length &&
@@ -52,15 +52,15 @@ export function isSameList(a: List, b: List): boolean {
 }
 
 /** A client's list. Its other rules need `maxValidityMs` too, so its settings keep that apart. */
-export function listOf(settings: {
-  readonly list: Omit<List, "maxValidityMs">;
+export function membershipOf(settings: {
+  readonly list: Omit<Membership, "maxValidityMs">;
   readonly maxValidityMs: number;
-}): List {
+}): Membership {
   return { maxValidityMs: settings.maxValidityMs, ...settings.list };
 }
 
-export function stampOf(list: List, founders: readonly string[] = []): Stamp {
-  return { ...list, founders, isRetired: false };
+export function toStored(membership: Membership, initialMembers: readonly string[] = []): StoredMembership {
+  return { ...membership, initialMembers, isRetired: false };
 }
 
 /**
@@ -70,15 +70,15 @@ export function stampOf(list: List, founders: readonly string[] = []): Stamp {
 const UNVOUCHED = "unvouched";
 
 /** True if `init` or a durable server has shown that the founders had never been used. */
-export function isVouchedFor({ founders }: Stamp): boolean {
-  return !founders.includes(UNVOUCHED);
+export function isVouchedFor({ initialMembers }: StoredMembership): boolean {
+  return !initialMembers.includes(UNVOUCHED);
 }
 
 /** What a client has found on one server. "other" is any stamp but its own, including a retired one. */
-export type FoundStamp =
+export type FoundMembership =
   | { readonly kind: "silent" }
   | { readonly kind: "other" }
-  | { readonly kind: "own"; readonly stamp: Stamp }
+  | { readonly kind: "own"; readonly membership: StoredMembership }
   | FoundBlank;
 
 interface FoundBlank extends BlankServer {
@@ -92,39 +92,44 @@ export interface BlankServer {
   readonly isIntact: boolean;
 }
 
-export interface Stamper {
-  readonly list: List;
+export interface MembershipWriter {
+  readonly membership: Membership;
   /** Its own stamp, if the client has seen it earlier, and no other stamp since. */
-  readonly remembered: Stamp | undefined;
+  readonly remembered: StoredMembership | undefined;
   /** The client's previous read, which had ended before the current one began. */
-  readonly previous: readonly FoundStamp[];
+  readonly previous: readonly FoundMembership[];
   /** An operator vouches that blank servers are new. */
   readonly isInit: boolean;
 }
 
 /** A write only succeeds if the server still has the incarnation that was read. */
-export interface StampWrite {
+export interface MembershipWrite {
   readonly index: number;
   readonly incarnation: string;
-  readonly stamp: Stamp;
+  readonly membership: StoredMembership;
   readonly skipsQuarantine: boolean;
 }
 
 /** What a client does after it has read all of its servers. */
-export function stampsToWrite(
-  seen: readonly FoundStamp[],
-  { list, remembered, previous, isInit }: Stamper,
-): readonly StampWrite[] | "read-again" {
+export function membershipsToWrite(
+  seen: readonly FoundMembership[],
+  { membership, remembered, previous, isInit }: MembershipWriter,
+): readonly MembershipWrite[] | "read-again" {
   // Otherwise two lists that share servers would each take some of them, and both go on locking.
   if (seen.some(({ kind }) => kind === "other")) return [];
 
   const blank = seen.filter((each) => each.kind === "blank");
-  const own = seen.flatMap((each) => (each.kind === "own" ? [each.stamp] : [])).concat(remembered ?? []);
-  const write = (server: FoundBlank, stamps: readonly Stamp[]): StampWrite => {
+  const own = seen.flatMap((each) => (each.kind === "own" ? [each.membership] : [])).concat(remembered ?? []);
+  const write = (server: FoundBlank, memberships: readonly StoredMembership[]): MembershipWrite => {
     const { incarnation } = server;
-    const naming = stamps.find(({ founders }) => founders.includes(incarnation));
-    const stamp = naming ?? (stamps[0] as Stamp);
-    return { index: seen.indexOf(server), incarnation, stamp, skipsQuarantine: naming !== undefined };
+    const naming = memberships.find(({ initialMembers }) => initialMembers.includes(incarnation));
+    const stored = naming ?? (memberships[0] as StoredMembership);
+    return {
+      index: seen.indexOf(server),
+      incarnation,
+      membership: stored,
+      skipsQuarantine: naming !== undefined,
+    };
   };
 
   // The list is in use, so a blank server has restarted, or the first client hasn't reached it yet.
@@ -143,8 +148,10 @@ export function stampsToWrite(
   // still looks as if the list had never been used.
   const durable = blank.filter(({ isDurable }) => isDurable);
   const names = blank.map(({ incarnation }) => incarnation);
-  const founders = isInit || durable.length > 0 ? names : areNew(blank) ? [...names, UNVOUCHED] : [];
-  return (durable.length > 0 ? durable : blank).map((server) => write(server, [stampOf(list, founders)]));
+  const initialMembers = isInit || durable.length > 0 ? names : areNew(blank) ? [...names, UNVOUCHED] : [];
+  return (durable.length > 0 ? durable : blank).map((server) =>
+    write(server, [toStored(membership, initialMembers)]),
+  );
 }
 
 /**

@@ -6,7 +6,7 @@
  * new list add D to A. In between, it leaves the new list's addresses on the removed servers
  * ({@link forwarding}).
  */
-import { isSameList, NO_LIST, type List, type Stamp } from "./stamp.js";
+import { isSameMembership, NO_MEMBERSHIP, type Membership, type StoredMembership } from "./membership.js";
 import { isStoredVoters } from "./stored-voters.js";
 
 /** A server of the new list, or one that is being removed, as it was read. */
@@ -15,7 +15,7 @@ export interface FoundServer {
   readonly address: string;
   readonly isRemoved: boolean;
   readonly hasReplied: boolean;
-  readonly stamp: Stamp | undefined;
+  readonly membership: StoredMembership | undefined;
   /**
    * Another server process has written its record. It has restarted since, or was loaded from a backup of a
    * server that is still running. Default false.
@@ -30,7 +30,7 @@ export interface ChangedServer extends FoundServer {
   /** The operator vouches that it is no copy, although the stored list may know it by another address. */
   readonly isRenamed: boolean;
   /** Its stamp names the new list, with the new addresses. It may have been retired since. */
-  readonly hasNewList: boolean;
+  readonly hasNewMembership: boolean;
   /** An earlier command has removed it in favour of the new list's addresses. */
   readonly isForwarded: boolean;
   /** It votes for the new list already, and its stamp has the new addresses. */
@@ -46,69 +46,70 @@ export interface ChangedServer extends FoundServer {
  */
 export function resolveChange<Found extends FoundServer>(
   found: readonly Found[],
-  next: List,
+  next: Membership,
   { isRenaming }: { readonly isRenaming: boolean },
 ): readonly (Found & ChangedServer)[] {
   return found.map((each) => {
-    const { stamp, isRemoved } = each;
-    const hasNewList = stamp !== undefined && isSameList(stamp, next) && hasSameServers(stamp, next);
+    const { membership, isRemoved } = each;
+    const hasNewMembership =
+      membership !== undefined && isSameMembership(membership, next) && hasSameServers(membership, next);
     return {
       ...each,
-      stamp: stamp && withVotersNamed(stamp, found),
+      membership: membership && withVotersNamed(membership, found),
       isRenamed: isRenaming && !isRemoved,
-      hasNewList,
-      isForwarded: stamp !== undefined && isForwarding(stamp) && hasSameServers(stamp, next),
-      isOwn: hasNewList && votesFor(next, each),
+      hasNewMembership,
+      isForwarded: membership !== undefined && isForwarding(membership) && hasSameServers(membership, next),
+      isOwn: hasNewMembership && votesFor(next, each),
     };
   });
 }
 
 export function votesFor(
-  list: List,
-  { stamp, hasSameDurability }: Pick<FoundServer, "stamp" | "hasSameDurability">,
+  expected: Membership,
+  { membership, hasSameDurability }: Pick<FoundServer, "membership" | "hasSameDurability">,
 ): boolean {
-  return stamp?.isRetired === false && isSameList(stamp, list) && hasSameDurability;
+  return membership?.isRetired === false && isSameMembership(membership, expected) && hasSameDurability;
 }
 
-function hasSameServers(a: List, b: List): boolean {
+function hasSameServers(a: Membership, b: Membership): boolean {
   return a.servers.join() === b.servers.join();
 }
 
 /** Replaces the id of each stored voter that has replied with its address. Other stamps have no such ids. */
-function withVotersNamed(stamp: Stamp, found: readonly FoundServer[]): Stamp {
-  if (!isStoredVoters(stamp)) return stamp;
+function withVotersNamed(membership: StoredMembership, found: readonly FoundServer[]): StoredMembership {
+  if (!isStoredVoters(membership)) return membership;
   const addressOf = (id: string): string => found.find((each) => formerIdOf(each) === id)?.address ?? id;
-  return { ...stamp, servers: stamp.servers.map(addressOf).sort() };
+  return { ...membership, servers: membership.servers.map(addressOf).sort() };
 }
 
 /**
  * - "new-server-silent": a server of the new list hasn't replied.
  * - "same-id": the old list's clients would take the new stamp for their own.
- * - "old-list-unknown": no stamp names a list, or none accounts for a removed server.
- * - "old-list-survives": the servers that weren't reached are a quorum of `old`.
+ * - "old-membership-unknown": no stamp names a list, or none accounts for a removed server.
+ * - "old-membership-survives": the servers that weren't reached are a quorum of `old`.
  */
 export type ChangeVerdict =
-  | { readonly kind: "ready" | "unchanged" | "new-server-silent" | "old-list-unknown" }
-  | { readonly kind: "same-id" | "old-list-survives"; readonly old: List };
+  | { readonly kind: "ready" | "unchanged" | "new-server-silent" | "old-membership-unknown" }
+  | { readonly kind: "same-id" | "old-membership-survives"; readonly old: Membership };
 
 /** With `othersAreStopped`, the operator vouches that no client can reach the old servers that we can't. */
 export function changeVerdict(
   servers: readonly ChangedServer[],
-  next: List,
+  next: Membership,
   { othersAreStopped }: { readonly othersAreStopped: boolean },
 ): ChangeVerdict {
   // A silent server may keep an old stamp, and would stop all new clients when it returns.
   if (servers.some(({ isRemoved, hasReplied }) => !isRemoved && !hasReplied))
     return { kind: "new-server-silent" };
 
-  const sameId = servers.find((each) => sharesStampWith(next, each))?.stamp;
+  const sameId = servers.find((each) => sharesMembershipWith(next, each))?.membership;
   if (sameId !== undefined) return { kind: "same-id", old: sameId };
 
-  const lists = listsOn(servers);
+  const memberships = membershipsOn(servers);
   if (!othersAreStopped) {
-    if (isOldListUnknown(servers, lists)) return { kind: "old-list-unknown" };
-    const survivor = lists.find((old) => !meetsEveryQuorum(old, servers));
-    if (survivor !== undefined) return { kind: "old-list-survives", old: survivor };
+    if (isOldMembershipUnknown(servers, memberships)) return { kind: "old-membership-unknown" };
+    const survivor = memberships.find((old) => !meetsEveryQuorum(old, servers));
+    if (survivor !== undefined) return { kind: "old-membership-survives", old: survivor };
   }
 
   return { kind: servers.every(isDone) && servers.some(({ isOwn }) => isOwn) ? "unchanged" : "ready" };
@@ -117,39 +118,44 @@ export function changeVerdict(
 /** A blank server needs nothing: it votes for nobody, and the new list's clients will stamp their own. */
 export function isDone({
   isRemoved,
-  stamp,
+  membership,
   isOwn,
-}: Pick<ChangedServer, "isRemoved" | "stamp" | "isOwn">): boolean {
-  return stamp === undefined || (isRemoved ? stamp.isRetired : isOwn);
+}: Pick<ChangedServer, "isRemoved" | "membership" | "isOwn">): boolean {
+  return membership === undefined || (isRemoved ? membership.isRetired : isOwn);
 }
 
 /**
  * A pinned id doesn't change with the addresses. Suppose ABC and ABD had the same one: both would get votes
  * from A and B. Lists of one server share no server, so their common id does no harm.
  */
-function sharesStampWith(next: List, { stamp, isRemoved }: ChangedServer): boolean {
-  if (stamp === undefined || stamp.id !== next.id || next.servers.length === 1) return false;
-  return (isRemoved && !stamp.isRetired) || !hasSameServers(stamp, next);
+function sharesMembershipWith(next: Membership, { membership, isRemoved }: ChangedServer): boolean {
+  if (membership === undefined || membership.id !== next.id || next.servers.length === 1) return false;
+  return (isRemoved && !membership.isRetired) || !hasSameServers(membership, next);
 }
 
 /** Retired stamps count too, because an interrupted change may have retired too few servers. */
-export function listsOn(servers: readonly ChangedServer[]): readonly Stamp[] {
-  return servers.flatMap(({ stamp }) => (stamp === undefined || stamp.quorum === NO_LIST ? [] : [stamp]));
+export function membershipsOn(servers: readonly ChangedServer[]): readonly StoredMembership[] {
+  return servers.flatMap(({ membership }) =>
+    membership === undefined || membership.quorum === NO_MEMBERSHIP ? [] : [membership],
+  );
 }
 
 /**
  * Otherwise a change from ABC to DEF would succeed while A, B and C go on granting locks out of our reach. A
  * blank server proves no more than a silent one, since we may be looking under the wrong prefix.
  */
-function isOldListUnknown(servers: readonly ChangedServer[], lists: readonly List[]): boolean {
-  const named = servers.flatMap(({ stamp }) => stamp?.servers ?? []);
-  const isStranger = ({ isRemoved, stamp, address }: ChangedServer): boolean =>
-    isRemoved && stamp === undefined && !named.includes(address);
-  return lists.length === 0 || servers.some(isStranger);
+function isOldMembershipUnknown(
+  servers: readonly ChangedServer[],
+  memberships: readonly Membership[],
+): boolean {
+  const named = servers.flatMap(({ membership }) => membership?.servers ?? []);
+  const isStranger = ({ isRemoved, membership, address }: ChangedServer): boolean =>
+    isRemoved && membership === undefined && !named.includes(address);
+  return memberships.length === 0 || servers.some(isStranger);
 }
 
 /** True if every quorum of `old` includes a server that has replied. */
-export function meetsEveryQuorum(old: Stamp, servers: readonly ChangedServer[]): boolean {
+export function meetsEveryQuorum(old: StoredMembership, servers: readonly ChangedServer[]): boolean {
   const reached = servers.filter((each) => each.hasReplied && isServerOf(old, each));
   return old.servers.length - reached.length < old.quorum;
 }
@@ -162,25 +168,25 @@ export function meetsEveryQuorum(old: Stamp, servers: readonly ChangedServer[]):
  * So a stamp at another address only counts if the operator removes or renames that server, and nothing
  * shows that it may be a copy.
  */
-function isServerOf(old: Stamp, server: ChangedServer): boolean {
-  const { address, isRemoved, isRenamed, hasNewList, isForwarded, mayBeCopy = false } = server;
+function isServerOf(old: StoredMembership, server: ChangedServer): boolean {
+  const { address, isRemoved, isRenamed, hasNewMembership, isForwarded, mayBeCopy = false } = server;
   if (old.servers.includes(address)) return true;
   // Such a stamp names a list that its server was never part of, and that may be in use.
   if (isForwarding(old)) return false;
 
   // An interrupted change has replaced this server's old stamp, which it only did after retiring enough.
-  if (isRenamed && hasNewList && old.isRetired) return true;
+  if (isRenamed && hasNewMembership && old.isRetired) return true;
   if (isForwarded && formerIdOf(server) === old.id && old.isRetired) return true;
-  return (isRemoved || isRenamed) && hasStampOf(old, server) && !mayBeCopy;
+  return (isRemoved || isRenamed) && hasMembershipOf(old, server) && !mayBeCopy;
 }
 
 /**
  * True if the server is one of `old`, or a copy of one. Lists of one server only differ in their address. A
  * stored voter's record shows nothing, because a server that was removed from the voters has the same one.
  */
-export function hasStampOf(old: List, { stamp }: ChangedServer): boolean {
-  if (stamp === undefined || !isSameList(stamp, old)) return false;
-  return (old.servers.length > 1 || hasSameServers(stamp, old)) && !isStoredVoters(old);
+export function hasMembershipOf(old: Membership, { membership }: ChangedServer): boolean {
+  if (membership === undefined || !isSameMembership(membership, old)) return false;
+  return (old.servers.length > 1 || hasSameServers(membership, old)) && !isStoredVoters(old);
 }
 
 /**
@@ -188,26 +194,32 @@ export function hasStampOf(old: List, { stamp }: ChangedServer): boolean {
  * record all the time, and the old clients stamp it again. But the plan hasn't shown that any other list
  * loses its quorum.
  */
-export function isCoveredBy(servers: readonly ChangedServer[], stamp: Stamp | undefined): boolean {
-  return stamp === undefined || (!stamp.isRetired && listsOn(servers).some((old) => isSameList(old, stamp)));
+export function isCoveredBy(
+  servers: readonly ChangedServer[],
+  membership: StoredMembership | undefined,
+): boolean {
+  return (
+    membership === undefined ||
+    (!membership.isRetired && membershipsOn(servers).some((old) => isSameMembership(old, membership)))
+  );
 }
 
 /**
  * True if the new list has exactly the servers of every old one. Any two majorities of them overlap, so a
  * long lock goes on excluding others. That isn't so if ABC becomes ABD, and the lock is on A and C.
  */
-export function keepsLongLocks(servers: readonly ChangedServer[], next: List): boolean {
-  const lists = listsOn(servers);
+export function keepsLongLocks(servers: readonly ChangedServer[], next: Membership): boolean {
+  const memberships = membershipsOn(servers);
   return (
-    lists.length > 0 &&
+    memberships.length > 0 &&
     !servers.some(({ isRemoved }) => isRemoved) &&
-    lists.every((old) => hasSameServers(old, next))
+    memberships.every((old) => hasSameServers(old, next))
   );
 }
 
 /** The longest that a lease of any list on these servers can be valid. */
-export function longestValidityMs(servers: readonly ChangedServer[], next: List): number {
-  return Math.max(next.maxValidityMs, ...servers.map(({ stamp }) => stamp?.maxValidityMs ?? 0));
+export function longestValidityMs(servers: readonly ChangedServer[], next: Membership): number {
+  return Math.max(next.maxValidityMs, ...servers.map(({ membership }) => membership?.maxValidityMs ?? 0));
 }
 
 /** Stands for the list's id on a server that was blank when it was retired. */
@@ -218,15 +230,19 @@ const NO_ID = "none";
  * blank server may be the last one to get the new stamp, so it keeps how long the old leases may last, and
  * which servers are being removed.
  */
-export function retired({ stamp }: ChangedServer, servers: readonly ChangedServer[], next: List): Stamp {
-  const list = stamp ?? {
+export function retired(
+  { membership }: ChangedServer,
+  servers: readonly ChangedServer[],
+  next: Membership,
+): StoredMembership {
+  const former = membership ?? {
     id: NO_ID,
     servers: servers.filter(({ isRemoved }) => isRemoved).map(({ address }) => address),
     durable: 0,
-    quorum: NO_LIST,
+    quorum: NO_MEMBERSHIP,
     maxValidityMs: longestValidityMs(servers, next),
   };
-  return { ...list, founders: [], isRetired: true };
+  return { ...former, initialMembers: [], isRetired: true };
 }
 
 /** A forwarding stamp's id is the former one with this prefix. A `listId` can't contain a colon. */
@@ -239,17 +255,27 @@ const FORWARDING = "moved:";
  *
  * It may only be written once the old lists have lost their quorum for good, since it no longer names them.
  */
-export function forwarding(server: ChangedServer, servers: readonly ChangedServer[], next: List): Stamp {
+export function forwarding(
+  server: ChangedServer,
+  servers: readonly ChangedServer[],
+  next: Membership,
+): StoredMembership {
   const id = FORWARDING + formerIdOf(server);
-  return { ...next, id, maxValidityMs: longestValidityMs(servers, next), founders: [], isRetired: true };
+  return {
+    ...next,
+    id,
+    maxValidityMs: longestValidityMs(servers, next),
+    initialMembers: [],
+    isRetired: true,
+  };
 }
 
-export function isForwarding({ id }: List): boolean {
+export function isForwarding({ id }: Membership): boolean {
   return id.startsWith(FORWARDING);
 }
 
 /** The id in a server's stamp, or the one that it had before it got a forwarding stamp. */
-function formerIdOf({ stamp }: FoundServer): string {
-  if (stamp === undefined) return NO_ID;
-  return isForwarding(stamp) ? stamp.id.slice(FORWARDING.length) : stamp.id;
+function formerIdOf({ membership }: FoundServer): string {
+  if (membership === undefined) return NO_ID;
+  return isForwarding(membership) ? membership.id.slice(FORWARDING.length) : membership.id;
 }

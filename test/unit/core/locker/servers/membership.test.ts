@@ -1,4 +1,7 @@
-/** One scenario for each way in which the rules of `protocol/stamp.ts` could give two holders, or no lock. */
+/**
+ * One scenario for each way in which the rules of `protocol/membership.ts` could give two holders, or no
+ * lock.
+ */
 import { once } from "node:events";
 import { describe, expect, test } from "vitest";
 import { internalsOf } from "../../../../../src/core/locker/internals.js";
@@ -12,7 +15,7 @@ import {
   loseWrite,
   MISMATCH,
   QUARANTINE_MS,
-  stampsOn,
+  membershipsOn,
   without,
 } from "./scenes.js";
 
@@ -23,7 +26,7 @@ function tryLock(stage: Stage, { locker }: Client, key = "other"): Promise<unkno
 }
 
 /** C has restarted, and a client that only lists C has taken it. */
-async function strayStampOnC(stage: Stage): Promise<void> {
+async function strayMembershipOnC(stage: Stage): Promise<void> {
   wipe(stage, [2]);
   await stage.wait(stage.client({ of: [2] }).locker.admin.bootstrap());
 }
@@ -31,8 +34,12 @@ async function strayStampOnC(stage: Stage): Promise<void> {
 /** A `change-servers` was interrupted after its first write. */
 async function retireC(stage: Stage): Promise<void> {
   const session = stage.session(2);
-  const { incarnation, stamp = expect.fail("it is stamped") } = (await session.status()).identity;
-  await session.writeStamp({ incarnation, stamp: { ...stamp, isRetired: true }, skipsQuarantine: false });
+  const { incarnation, membership = expect.fail("it is stamped") } = (await session.status()).identity;
+  await session.writeMembership({
+    incarnation,
+    membership: { ...membership, isRetired: true },
+    skipsQuarantine: false,
+  });
 }
 
 describe("a server only votes for clients with its stamp", () => {
@@ -63,7 +70,7 @@ describe("a server only votes for clients with its stamp", () => {
     expect(await stage.error(locker.isLocked("job"))).toMatchObject(MISMATCH);
     expect(await stage.error(locker.admin.bootstrap({ force: true }))).toMatchObject(MISMATCH);
     expect(lease.remainingMs).toBeGreaterThan(0);
-    expect(await stampsOn(stage)).toEqual([OURS, OURS, OURS, "blank"]);
+    expect(await membershipsOn(stage)).toEqual([OURS, OURS, OURS, "blank"]);
   });
 
   test("and the order of the list doesn't matter", async () => {
@@ -76,7 +83,7 @@ describe("a server only votes for clients with its stamp", () => {
     const stage = createStage();
     const lease = await frozenHolder(stage, await startedClient(stage));
     wipe(stage, [0, 1]);
-    const rival = stage.client({ beforeStamp: loseWrite });
+    const rival = stage.client({ beforeMembershipWrite: loseWrite });
     await expect(tryLock(stage, rival, "job")).rejects.toMatchObject({ code: "NO_QUORUM" });
     expect(lease.remainingMs).toBeGreaterThan(0);
   });
@@ -140,7 +147,7 @@ describe("a client that sees another stamp", () => {
     const stage = createStage();
     const client = await startedClient(stage);
     const lease = await stage.wait(client.locker.acquire("job", { keepAlive: true }));
-    await strayStampOnC(stage);
+    await strayMembershipOnC(stage);
 
     await stage.time.advance(2_000);
     expect(lease.signal.reason).toMatchObject({
@@ -163,7 +170,7 @@ describe("a client that sees another stamp", () => {
     const job = locker.withLock("job", ({ signal }) => once(signal, "abort"));
     const failing = job.catch((error: unknown) => error);
     await stage.time.advance(10);
-    await strayStampOnC(stage);
+    await strayMembershipOnC(stage);
 
     const lasting = stage.lasting(Promise.all([locker.isLocked("other").catch(() => undefined), failing]));
     expect(await lasting).toBeLessThan(100);
@@ -179,7 +186,7 @@ describe("a client that sees another stamp", () => {
     const { context, engine } = internalsOf(client.locker);
     const options = resolveAcquire({}, context.resolved, "manual");
     const won = await stage.wait(engine.win(engine.begin("job", options)));
-    await strayStampOnC(stage);
+    await strayMembershipOnC(stage);
     await stage.wait(context.servers.survey());
 
     expect(engine.startLease(won, options).signal.reason).toMatchObject({ reason: "revoked" });
@@ -188,7 +195,7 @@ describe("a client that sees another stamp", () => {
   test("doesn't win the attempt in which it sees it", async () => {
     const stage = createStage();
     const client = await startedClient(stage);
-    await strayStampOnC(stage);
+    await strayMembershipOnC(stage);
     for (const link of client.links.slice(0, 2)) link.setDelay({ toMs: [5, 5], backMs: [5, 5] });
     await expect(tryLock(stage, client)).rejects.toMatchObject(MISMATCH);
   });
@@ -196,30 +203,30 @@ describe("a client that sees another stamp", () => {
   test("never takes that server back, however long a majority has its own stamp", async () => {
     const stage = createStage();
     const client = await startedClient(stage);
-    await strayStampOnC(stage);
+    await strayMembershipOnC(stage);
     for (let i = 0; i < 3; i++) {
       await tryLock(stage, client).catch(() => undefined);
       await stage.time.advance(QUARANTINE_MS);
     }
     await expect(tryLock(stage, client)).rejects.toMatchObject(MISMATCH);
-    expect(await stampsOn(stage)).toEqual([OURS, OURS, "b3"]);
+    expect(await membershipsOn(stage)).toEqual([OURS, OURS, "b3"]);
   });
 
   test("stamps no blank server", async () => {
     const stage = createStage();
     const client = await startedClient(stage);
-    await strayStampOnC(stage);
+    await strayMembershipOnC(stage);
     wipe(stage, [0]);
     client.links[2]?.setDelay({ toMs: [5, 5], backMs: [5, 5] });
     await tryLock(stage, client).catch(() => undefined);
     await stage.time.advance(1_000);
-    expect(await stampsOn(stage)).toEqual(["blank", OURS, "b3"]);
+    expect(await membershipsOn(stage)).toEqual(["blank", OURS, "b3"]);
   });
 
   test("is stopped by a reply that arrives after its first lock is over", async () => {
     const stage = createStage();
     await startedClient(stage);
-    await strayStampOnC(stage);
+    await strayMembershipOnC(stage);
     const client = stage.client();
     client.links[2]?.setDelay({ toMs: [400, 400], backMs: [400, 400] });
     expect(await stage.lasting(client.locker.withLock("job", () => undefined))).toBe(0);
@@ -231,14 +238,14 @@ describe("a client that sees another stamp", () => {
   test("forgets its own stamp", async () => {
     const stage = createStage();
     const client = await startedClient(stage);
-    await strayStampOnC(stage);
+    await strayMembershipOnC(stage);
     await tryLock(stage, client).catch(() => undefined);
     await expect(tryLock(stage, client)).rejects.toMatchObject(MISMATCH);
 
     wipe(stage, [0, 1]);
     client.links[2]?.kill();
     await expect(tryLock(stage, client)).rejects.toMatchObject({ code: "NO_QUORUM" });
-    expect(await stampsOn(stage)).toEqual(["blank", "blank", "b3"]);
+    expect(await membershipsOn(stage)).toEqual(["blank", "blank", "b3"]);
   });
 
   test.for(["kill", "hang", "wipe"] as const)("goes on once a fresh read shows none: %s", async (end) => {
@@ -282,7 +289,7 @@ describe("a client that has seen its stamp", () => {
   test("can't reach a later incarnation with a delayed write", async () => {
     const stage = createStage({ n: 1 });
     void stage
-      .client({ beforeStamp: () => stage.time.sleep(1_000) })
+      .client({ beforeMembershipWrite: () => stage.time.sleep(1_000) })
       .locker.acquire("other")
       .catch(() => undefined);
     await stage.time.advance(10);
@@ -297,9 +304,9 @@ describe("a client that has seen its stamp", () => {
     const session = stage.session(0);
     const { incarnation } = (await session.status()).identity;
     const lease = await frozenHolder(stage, stage.client());
-    const { stamp = expect.fail("it is stamped") } = (await session.status()).identity;
+    const { membership = expect.fail("it is stamped") } = (await session.status()).identity;
     wipe(stage);
-    expect(await session.writeStamp({ incarnation, stamp, skipsQuarantine: true })).toBeUndefined();
+    expect(await session.writeMembership({ incarnation, membership, skipsQuarantine: true })).toBeUndefined();
     await expectWaitsFor(stage, lease, stage.client());
   });
 });
@@ -324,7 +331,7 @@ describe("a new client", () => {
       expect(message).toMatch(
         /^no quorum.*can't start without b1, .* start the missing backends.*restarts.md/,
       );
-      expect((await stampsOn(stage)).slice(3)).toEqual(["blank", "blank"]);
+      expect((await membershipsOn(stage)).slice(3)).toEqual(["blank", "blank"]);
     },
   );
 
@@ -345,7 +352,7 @@ describe("a new client", () => {
     void slow.locker.acquire("other").catch(() => undefined);
     await stage.time.advance(10);
 
-    const holder = stage.client({ beforeStamp: (position) => position === 2 && loseWrite() });
+    const holder = stage.client({ beforeMembershipWrite: (position) => position === 2 && loseWrite() });
     const lease = await frozenHolder(stage, holder);
     wipe(stage, [0]);
     slow.links[0]?.resume();
@@ -355,9 +362,9 @@ describe("a new client", () => {
 
   test("stamps no volatile server before the durable one", async () => {
     const stage = createStage({ durable: [2] });
-    const client = stage.client({ beforeStamp: (position) => position === 2 && loseWrite() });
+    const client = stage.client({ beforeMembershipWrite: (position) => position === 2 && loseWrite() });
     await expect(tryLock(stage, client)).rejects.toMatchObject({ code: "NO_QUORUM" });
-    expect(await stampsOn(stage)).toEqual(["blank", "blank", "blank"]);
+    expect(await membershipsOn(stage)).toEqual(["blank", "blank", "blank"]);
   });
 });
 
@@ -387,9 +394,9 @@ describe("the first lock", () => {
 
   test("needs no wait if another client has crashed after its first stamp", async () => {
     const stage = SETUPS["a durable server beside two that have just started"]();
-    const crashing = stage.client({ beforeStamp: (position) => position !== 1 && loseWrite() });
+    const crashing = stage.client({ beforeMembershipWrite: (position) => position !== 1 && loseWrite() });
     await tryLock(stage, crashing).catch(() => undefined);
-    expect(await stampsOn(stage)).toEqual(["blank", OURS, "blank"]);
+    expect(await membershipsOn(stage)).toEqual(["blank", OURS, "blank"]);
     expect(await tryLock(stage, stage.client())).toBe("ran");
   });
 
