@@ -182,7 +182,7 @@ await describeWithServer("redis-7", "on Redis", () => {
     expect(await keysOn(empty)).toEqual([]);
   });
 
-  test("takes no lock with a partial list or a wrong port", async ({ bench, inService }) => {
+  test("takes no lock with a partial membership or a wrong port", async ({ bench, inService }) => {
     const others = inService.slice(1);
     const wrongPort = await freePort();
     await expectError(bench(others, "--duration 1s"), "it is set up for");

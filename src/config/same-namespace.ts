@@ -2,7 +2,8 @@
  * Rejects a list in which a namespace was probably meant for all backends, but applies to only some.
  *
  * In `a,b,c?prefix=shop`, the prefix belongs to the last URL. That client is refused as long as C has its
- * stamp. But once C restarts empty, the client finds three blank places, and can stamp them for its own list.
+ * membership. But once C restarts empty, the client finds three blank places, and can set them up with its
+ * own membership.
  */
 import { InvalidConfigError } from "../core/errors/errors.js";
 import { invalidValue, type Entry } from "./entry.js";

@@ -26,7 +26,7 @@ const MAX_LOOK_MS = 0.5;
 const MAX_LOOKS = 20;
 
 const task = JSON.parse(process.argv[2] ?? "{}") as ClientTask;
-/** The list of servers changes in this phase. */
+/** The membership changes in this phase. */
 const isMoving = task.named !== undefined;
 const trueWall = Date.now;
 let wallOffsetMs = 0;

@@ -184,8 +184,8 @@ async function restarted(
 }
 
 /**
- * A backend may lose its data only while another one has its stamp, or they would all look new. The pause
- * before it may be shorter than a quarantine: without a quorum nobody holds a lock.
+ * A backend may lose its data only while another one has its membership, or they would all look new. The
+ * pause before it may be shorter than a quarantine: without a quorum nobody holds a lock.
  */
 async function emptied(
   stage: Stage,

@@ -1,7 +1,7 @@
 /**
- * Under load, the list goes from one server to three, to five and back to three, by the command. After each
- * change, the clients get the new list one by one. With three or more servers, some are killed and restart
- * empty, and clients are stopped or killed.
+ * Under load, the membership goes from one server to three, to five and back to three, by the command. After
+ * each change, the clients get the new membership one by one. With three or more servers, some are killed and
+ * restart empty, and clients are stopped or killed.
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -27,7 +27,7 @@ const MAX_DOWN_MS = 800;
 const MAX_COMMAND_MS = 180_000;
 /** A command is ended after up to this time, and another one goes on. */
 const MAX_CUT_OFF_MS = 1_500;
-/** Two quarantines or more, so that every list grants locks. */
+/** Two quarantines or more, so that every membership grants locks. */
 const SETTLE_MS = 10_000;
 
 export async function moveServers(
@@ -131,7 +131,7 @@ async function run(args: readonly string[], forMs: number): Promise<void> {
     throw new Error(`quorum-lock ${args.join(" ")}: ended with ${code}:\n${said}`);
 }
 
-/** One of the list's servers, while three or more have its stamp. Resolves to its number. */
+/** One of the membership's servers, while three or more of them store it. Resolves to its number. */
 async function loseOne({ seats }: Stage, between: Between): Promise<number | undefined> {
   const areSetUp = await Promise.all(seats.map((seat) => seat.isSetUp()));
   const setUp = seats.filter((_, i) => areSetUp[i]);

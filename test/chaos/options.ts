@@ -18,7 +18,7 @@ export interface ChaosOptions {
   readonly sets: readonly BackendSet[];
   readonly phases: readonly Phase[];
   readonly plant: Plant | undefined;
-  /** Rounds of list changes to run instead of the phases. */
+  /** Rounds of membership changes to run instead of the phases. */
   readonly moves: number;
   readonly json: string | undefined;
   /** As it was typed. */
@@ -36,7 +36,7 @@ Exits with 1 when a promise was broken; the histories are kept then, and where i
   --kinds A,B         kinds of backends, dealt out in turn (default redis; there are ${kindNames.join(", ")})
   --clients N         how many client processes, each with three workers (default 4)
   --phase NAME        only this phase, may be repeated (default: all, in turn)
-  --moves N           instead of phases, N rounds of list changes with change-servers
+  --moves N           instead of phases, N rounds of membership changes with change-servers
   --seed S            the plan of faults and what clients do; when things happen is real (default: random, printed)
   --plant NAME        break something on purpose; the verdict must see it
   --json FILE         also write the verdict there

@@ -11,10 +11,10 @@ export interface Phase {
   readonly setsServerClocks: boolean;
 }
 
-/** The list goes from one server to three, five and back to three (`move-servers.ts`). */
+/** The membership goes from one server to three, five and back to three (`move-servers.ts`). */
 export const MOVES: Phase = {
   name: "moves",
-  what: "the list changes, and servers restart empty",
+  what: "the membership changes, and servers restart empty",
   faults: [],
   lanes: 0,
   setsServerClocks: false,

@@ -33,7 +33,7 @@ export interface Seat {
   readonly index: number;
   readonly kind: Kind;
   readonly server: ChaosServer;
-  /** Whether it has a stamp, and is not retired. False when it does not answer. */
+  /** Whether it has a membership, and is not retired. False when it does not answer. */
   isSetUp(): Promise<boolean>;
   votes(): Promise<boolean>;
 }
@@ -65,7 +65,7 @@ const USUAL = { ttlMs: { min: 400, max: MAX_VALIDITY_MS }, holdMs: 35 };
 const LONG = { ttlMs: { min: MAX_VALIDITY_MS, max: MAX_VALIDITY_MS }, holdMs: 1_500 };
 const IDLE_MS = 30;
 const WAIT_MS = 5_000;
-/** For phases that change the list. */
+/** For phases that change the membership. */
 export const MOVING = {
   ttlMs: { min: 1_500, max: 3_000 },
   holdMs: 100,

@@ -1,8 +1,8 @@
 /**
  * A random world with the default settings, in which servers are first used, restart under a holder that can
- * do nothing about it, meet wrong lists, and are changed. Its incidents need more steps in the right order
- * than the main simulation's faults ever take, so the seed only decides their timing and the roles of the
- * servers. No overlap is excused here.
+ * do nothing about it, meet wrong memberships, and are changed. Its incidents need more steps in the right
+ * order than the main simulation's faults ever take, so the seed only decides their timing and the roles of
+ * the servers. No overlap is excused here.
  */
 import type { BootstrapOptions } from "../../src/core/admin/bootstrap.js";
 import { createLocker } from "../../src/core/api/create-locker.js";
@@ -32,7 +32,7 @@ const PINNED = { listId: "pinned" } as const;
 export const INCIDENTS = {
   // First use
 
-  "replicas start at once on a list with a durable server": (world) =>
+  "replicas start at once on a membership with a durable server": (world) =>
     startReplicas(world, world.newServers(world.pick(["D", "VVD", "VVD", "VDD", "VVVVD"])), PROMPT_MS),
 
   async "replicas start at once on volatile servers that have been running"(world) {
@@ -44,7 +44,7 @@ export const INCIDENTS = {
   "replicas start at once on volatile servers that have just started": (world) =>
     startReplicas(world, world.newServers(world.pick(["V", "VVV"])), RECOVERY_MS),
 
-  async "the first client dies after it has stamped the durable server"(world) {
+  async "the first client dies after it has set up the durable server"(world) {
     const [a, b, c] = world.newServers("VVD") as Three;
     const first = world.newHost([a, b, c]);
     c.onMembershipWrite = () => world.kill(first);
@@ -54,7 +54,7 @@ export const INCIDENTS = {
     await world.contend([a, b, c], PROMPT_MS);
   },
 
-  async "the durable server misses its stamp, and the others restart"(world) {
+  async "the durable server misses its membership, and the others restart"(world) {
     const [a, b, c] = world.newServers("VVD") as Three;
     c.losesMembershipWrites = true;
     const first = world.newHost([a, b, c]);
@@ -82,7 +82,7 @@ export const INCIDENTS = {
     await world.contend([a, b, c], RECOVERY_MS);
   },
 
-  async "a first stamp is delayed until its server has lost a lock"(world) {
+  async "a first membership is delayed until its server has lost a lock"(world) {
     const [a, b, c] = world.newServers("VVV") as Three;
     await world.time.advance(RECOVERY_MS);
     const slow = world.newHost([a, b, c]);
@@ -128,7 +128,7 @@ export const INCIDENTS = {
     await world.contend([a, b, c], RECOVERY_MS);
   },
 
-  async "the stamped servers restart, while the third has been blank all along"(world) {
+  async "the servers that were set up restart, while the third has been blank all along"(world) {
     const [a, b, c] = world.newServers("VVV") as Three;
     await world.time.advance(RECOVERY_MS);
     c.losesMembershipWrites = true;
@@ -347,7 +347,7 @@ export const INCIDENTS = {
     await world.tryJobOnce(next, "QUARANTINED");
   },
 
-  // Wrong lists
+  // Wrong memberships
 
   async "clients have a subset, a superset, other servers or another maxValidityMs"(world) {
     const [a, b, c] = (await world.deploy(world.pick(["VVV", "VVD"]))) as Three;
@@ -362,7 +362,7 @@ export const INCIDENTS = {
     await world.contend([a, b, c], PROMPT_MS);
   },
 
-  async "a wrong list starts while the one server that would refuse it is silent"(world) {
+  async "a wrong membership starts while the one server that would refuse it is silent"(world) {
     const [a, b, c] = (await world.deploy("VVV")) as Three;
     const [d, e] = world.newServers("VD") as Three;
     await world.hold([a, b, c]);
@@ -370,7 +370,7 @@ export const INCIDENTS = {
     await world.until(world.tryToHold(world.newHost([d, e, a], { without: [a] })));
   },
 
-  async "a wrong list takes a restarted server, until an operator repairs it"(world) {
+  async "a wrong membership takes a restarted server, until an operator repairs it"(world) {
     const [a, b, c] = (await world.deploy("VVV")) as Three;
     const holder = await world.hold([a, b, c]);
     a.restart();
@@ -383,7 +383,9 @@ export const INCIDENTS = {
     await world.contend(holder, RECOVERY_MS);
   },
 
-  async "a wrong list takes a restarted server and its lock, and the right list learns of it late"(world) {
+  async "a wrong membership takes a restarted server and its lock, and the right clients learn of it late"(
+    world,
+  ) {
     const [a, b, c] = (await world.deploy("VVV")) as Three;
     a.restart();
     await world.time.advance(RECOVERY_MS);
@@ -432,7 +434,7 @@ export const INCIDENTS = {
 
   // Changes
 
-  async "a change is killed and repeated, while clients of both lists compete"(world) {
+  async "a change is killed and repeated, while clients of both memberships compete"(world) {
     const old = await world.deploy(world.pick(["V", "VVV", "VVD", "VVVVV"]));
     const kept = old.slice(0, world.pick([1, 2, 3]));
     const next = [...kept, ...world.newServers(world.pick(["", "V", "D", "VV"]))];
@@ -451,7 +453,7 @@ export const INCIDENTS = {
       await world.time.advance(world.pick([0, RECOVERY_MS, 2 * RECOVERY_MS]));
     }
 
-    // Once every stamp of the old list has been replaced, a silent server must be left out.
+    // Once the old membership has been replaced on every server, a silent server must be left out.
     if (!(await world.succeeds(world.change(next, options))))
       await world.change(next, { ...settings, remove: remove.slice(0, -1) });
     await world.refuse(world.newHost(old));
@@ -495,7 +497,7 @@ export const INCIDENTS = {
     await world.contend(world.newHost(next, { maxValidityMs: TTL_MS / 3 }), RECOVERY_MS);
   },
 
-  async "a change leaves out a quorum of the old list"(world) {
+  async "a change leaves out a quorum of the old membership"(world) {
     const [a, b, c] = (await world.deploy("VVV")) as Three;
     const next = [a, ...world.newServers("VV")];
     if (await world.succeeds(world.change(next, { remove: [b, c], without: [b, c] })))
@@ -504,7 +506,7 @@ export const INCIDENTS = {
   },
 
   async "a takeover only reaches a server that was removed from the stored voters"(world) {
-    // The voters keep their stamps, so that our client can stand in for one of the earlier version.
+    // The voters keep their memberships, so that our client can stand in for one of the earlier version.
     const voters = await world.deploy("DD");
     const [removed] = (await world.deploy("D")) as Three;
     await removed.storeVoters("d1/4.x/r/a.b/2/was:a.b.r");
@@ -523,7 +525,7 @@ export const INCIDENTS = {
       await competeApart(world, world.newHost(old), world.newHost([d, e]));
   },
 
-  async "a change retires and stamps a server that keeps losing its record"(world) {
+  async "a change retires and sets up a server that keeps losing its record"(world) {
     const [a, b, c] = (await world.deploy("VVV")) as Three;
     const settings = { maxValidityMs: TTL_MS / 3 };
     await world.silence(await world.hold([a, b, c]));
@@ -534,7 +536,7 @@ export const INCIDENTS = {
     await world.contend(world.newHost([a, b, c], settings), RECOVERY_MS);
   },
 
-  async "a backup brings the old stamp back while a change waits for the old leases"(world) {
+  async "a backup brings the old membership back while a change waits for the old leases"(world) {
     const [a] = (await world.deploy("V")) as Three;
     const restore = await a.backUp();
     const settings = { maxValidityMs: TTL_MS / 10 };
@@ -565,7 +567,7 @@ export const INCIDENTS = {
     await world.contend(world.newHost(servers, settings), 2 * RECOVERY_MS);
   },
 
-  async "a rename is interrupted when all servers but one have their new stamp"(world) {
+  async "a rename is interrupted when all servers but one have their new membership"(world) {
     const servers = await world.deploy(world.pick(["VVD", "DDD", "VVVVD"]));
     const options = { maxValidityMs: world.pick([TTL_MS / 3, TTL_MS]), hasOtherNames: true };
     await world.silence(await world.hold(servers));
@@ -663,7 +665,7 @@ export const INCIDENTS = {
     else await world.contend(old, PROMPT_MS);
   },
 
-  async "a change misses a server that both lists have"(world) {
+  async "a change misses a server that both memberships have"(world) {
     const [a, b, c] = (await world.deploy("VVV")) as Three;
     const next = [a, b, c, ...world.newServers("VV")];
     const membership = (await world.succeeds(world.change(next, { without: [c] }))) ? next : [a, b, c];
@@ -682,7 +684,7 @@ export const INCIDENTS = {
     else await world.contend(old, PROMPT_MS);
   },
 
-  async "the old servers restart from their snapshots, after a change was killed at its first new stamp"(
+  async "the old servers restart from their snapshots, after a change was killed at its first new membership"(
     world,
   ) {
     const old = await world.deploy("VVV");
@@ -716,7 +718,7 @@ export async function runRestartWorld(incident: Incident, seed: number): Promise
   return [...world.wrong];
 }
 
-/** Ten hosts ask for a lock each, and a few of them are killed while the servers are being stamped. */
+/** Ten hosts ask for a lock each, and a few of them are killed while the servers are being set up. */
 async function startReplicas(world: World, servers: readonly Server[], limitMs: number): Promise<void> {
   const askedAtMs = world.time.trueMs();
   const calls = Array.from({ length: 10 }, async (_, i) => {
@@ -731,7 +733,7 @@ async function startReplicas(world: World, servers: readonly Server[], limitMs: 
   if (world.time.trueMs() - askedAtMs > limitMs) world.wrong.add("locking paused for too long");
 }
 
-/** Each host stamps what it can, and asks for the lock once any quarantine is over. */
+/** Each host sets up what it can, and asks for the lock once any quarantine is over. */
 async function competeApart(world: World, ...hosts: readonly Host[]): Promise<void> {
   for (const host of hosts) await world.nudge(host, 1);
   await world.time.advance(RECOVERY_MS);
@@ -863,7 +865,7 @@ class World {
     if (lease.signal.aborted) this.wrong.add("a good lease was lost");
   }
 
-  /** The host keeps trying another key, which makes it read and stamp its servers. */
+  /** The host keeps trying another key, which makes it read and set up its servers. */
   async nudge({ locker }: Host, forMs: number): Promise<void> {
     const untilMs = this.time.trueMs() + forMs;
     while (this.time.trueMs() < untilMs) {
@@ -885,7 +887,7 @@ class World {
     await this.until(this.#startChange(next, options).done);
   }
 
-  /** Kills the command as soon as it has written a stamp for which `isLast` is true. */
+  /** Kills the command as soon as it has written a membership for which `isLast` is true. */
   async interruptChange(
     next: readonly Server[],
     options: ChangeOptions,

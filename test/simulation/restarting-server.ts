@@ -1,6 +1,7 @@
 /**
  * Makes the simulated server behave like Redis, for `restart-world.ts`: it has just started, counts its
- * evictions, and keeps one snapshot. An incident can also watch its stamps, and forge its metadata record.
+ * evictions, and keeps one snapshot. An incident can also watch the memberships that are written to it, and
+ * forge its metadata record.
  */
 import { BackendError } from "../../src/core/errors/errors.js";
 import { parseMetadata } from "../../src/core/protocol/metadata-format.js";
@@ -13,7 +14,7 @@ import { createVirtualServer, type VirtualServer } from "./virtual-server.js";
 
 export class RestartingServer {
   readonly backend: Backend;
-  /** Writes of a stamp fail. */
+  /** Writes of a membership fail. */
   losesMembershipWrites = false;
   onMembershipWrite: (membership: StoredMembership) => void = () => undefined;
   readonly #server: VirtualServer;
@@ -89,7 +90,7 @@ export class RestartingServer {
     await this.#direct.swapMetadata(text, metadata?.version, origin);
   }
 
-  /** Replaces the metadata record with one of the format before stamps. `voters` is that field's text. */
+  /** Replaces the metadata record with one of the earliest format. `voters` is that field's text. */
   async storeVoters(voters: string): Promise<void> {
     const { metadata, origin } = await this.#direct.read([], { mayLockForMs: undefined });
     const { incarnation } = parseMetadata(metadata?.value ?? "") ?? {};

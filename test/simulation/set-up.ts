@@ -5,7 +5,7 @@ import type { Running } from "./drain.js";
 import type { Kernel } from "./kernel.js";
 import type { Server } from "./server.js";
 
-/** Stamps new servers without a message. */
+/** Sets up new servers without a message. */
 export function* setUpServers(
   servers: readonly Server[],
   deployment: Deployment,
@@ -15,7 +15,7 @@ export function* setUpServers(
   yield kernel.until(kernel.nowMs, () => true);
 }
 
-/** Stamps one server, without a quarantine. */
+/** Sets up one server, without a quarantine. */
 export async function setUpServer(server: Server, deployment: Deployment): Promise<void> {
   const session = server.inspector(deployment);
   const { incarnation } = (await session.status()).identity;

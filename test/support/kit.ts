@@ -200,7 +200,7 @@ export async function grant(
   return reply.fence;
 }
 
-/** Stamps the backend with the session's own list, and without a quarantine. */
+/** Sets up the backend with the session's own membership, and without a quarantine. */
 export async function putInService(
   session: BackendSession,
   deployment: Deployment = (session as unknown as { readonly deployment: Deployment }).deployment,

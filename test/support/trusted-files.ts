@@ -175,7 +175,7 @@ export const UNTRUSTED: readonly { readonly name: string; readonly files: Files;
         "core/store": "connectivity",
       },
       worst:
-        "Delay or drop requests. That only matters for a wrong list, or a data loss that no quarantine follows.",
+        "Delay or drop requests. That only matters for a wrong membership, or a data loss that no quarantine follows.",
     },
     {
       name: "when an adapter connects, and how long it waits",

@@ -2,10 +2,10 @@
  * The database in a client's URL doesn't select its locks, as it does on other stores. So
  * `mongodb://HOST/shop_staging` and `mongodb://HOST/shop` would share them unawares, and staging could take
  * production's turn at a job. Moving the locks there would part them from the clients that are running. So
- * the client that stamps a blank server records its URL's database, and clients with another are refused.
+ * the client that sets up a blank server records its URL's database, and clients with another are refused.
  *
  * The name is a field beside the metadata record's text. Older clients leave it alone, and a data loss takes
- * it with the stamp.
+ * it with the membership.
  */
 import { BackendError, formatValue } from "../../core/errors/errors.js";
 import { appendToUrl } from "../../core/errors/remedies.js";

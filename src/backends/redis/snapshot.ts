@@ -1,6 +1,6 @@
 /**
  * Makes a server persist its data after `change-servers`. Otherwise a restart could load an older snapshot,
- * and bring back the stamp of the old list.
+ * and bring back the old membership.
  *
  * We use BGSAVE, because SAVE blocks the server. We also only do so if the server has or takes snapshots
  * anyway. On any other server we would create a file that is never updated, and that every restart would
@@ -37,7 +37,7 @@ export class Snapshot {
 
     if (!(await this.#needsSnapshot(field))) return true;
     if (dryRun) return false;
-    // A snapshot that is already being written may have the previous stamp.
+    // A snapshot that is already being written may have the previous membership.
     if (!isSaving && (await this.#start())) this.#startedOn = runId;
     return false;
   }
@@ -53,7 +53,7 @@ export class Snapshot {
     }
     if (savePoints !== undefined) return savePoints !== "";
 
-    // Managed services forbid CONFIG. If there is no snapshot yet, any later one has the new stamp.
+    // Managed services forbid CONFIG. If there is no snapshot yet, any later one has the new membership.
     if (hasSnapshot !== undefined) return hasSnapshot;
     // A provider that also forbids BGSAVE decides by itself when to save, so an operator could do nothing.
     if (!(await this.#mayStart())) return false;

@@ -1,5 +1,5 @@
 /**
- * `locker.admin.bootstrap()` and `quorum-lock init`: stamps new servers without a quarantine.
+ * `locker.admin.bootstrap()` and `quorum-lock init`: sets up new servers without a quarantine.
  *
  * It is an ordinary survey, in which the operator vouches that servers which are all blank are new. So it
  * never ends a quarantine that has begun. But servers that have all restarted are blank too, and a holder

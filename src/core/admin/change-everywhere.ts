@@ -11,7 +11,7 @@ import type { BackendSession, Requester } from "../store/backend.js";
 
 /**
  * Runs `read`, which must ask each backend for its status. Rejects with `DEPLOYMENT_MISMATCH` or
- * `SAME_BACKEND`, because another list's servers aren't ours to change. @internal
+ * `SAME_BACKEND`, because the servers of another membership aren't ours to change. @internal
  */
 export async function readOwnServers<T>(context: LockerContext, read: () => Promise<T>): Promise<T> {
   await awaitConnections(context, "all");

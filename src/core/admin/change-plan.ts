@@ -57,7 +57,7 @@ export interface ChangeServersOptions {
   readonly onProgress?: ((progress: ChangeProgress) => void) | undefined;
 }
 
-/** The backends and settings that a server is set up for. */
+/** The backends and settings that a server is set up for, which the docs call its membership. */
 export interface ServerList {
   /** The `listId` with which a client may know these servers by other addresses. */
   readonly id: string;
@@ -74,7 +74,7 @@ export interface ServerChange {
    * interruption.
    */
   readonly from: readonly ServerList[];
-  /** This locker's list. Clients need the same addresses, or its id as their `listId`. */
+  /** This locker's membership. Clients need the same addresses, or its id as their `listId`. */
   readonly to: ServerList;
   /** True if an earlier version of quorum-lock has used the servers. Its job records no longer count. */
   readonly isUpgrade: boolean;
@@ -112,7 +112,7 @@ interface Connection {
   readonly fault: BackendError | undefined;
 }
 
-/** The new and the removed servers, and the stamp for the former. @internal */
+/** The new and the removed servers, and the membership to store on the former. @internal */
 export interface Change {
   readonly servers: readonly Server[];
   readonly next: StoredMembership;
@@ -142,7 +142,7 @@ export async function withServers<T>(
   use: (change: Change) => Promise<T>,
 ): Promise<T> {
   const backends = checkedOptions(options);
-  rejectUnableToStoreMembership([...context.resolved.backends, ...backends]);
+  requireMembershipStorage([...context.resolved.backends, ...backends]);
   const removed = new LockerContext(
     { ...context.resolved, backends, logger: undefined },
     { system: context.system },
@@ -221,7 +221,7 @@ function checkedOptions(options: ChangeServersOptions): readonly Backend[] {
   return remove.map((backend: Backend, i) => checkBackend(`remove[${i}]`, backend));
 }
 
-function rejectUnableToStoreMembership(backends: readonly Backend[]): void {
+function requireMembershipStorage(backends: readonly Backend[]): void {
   const { name } = backends.find(({ capabilities }) => capabilities.decidesAlone === true) ?? {};
   if (name === undefined) return;
   const message =
@@ -344,7 +344,7 @@ function checkVerdict(
   }
 }
 
-/** Empty unless a server has the stamp of `old` at an address that `old` doesn't name. */
+/** Empty unless a server stores `old` at an address that `old` doesn't name. */
 function adviceOnCopies(old: Membership, servers: readonly Server[]): readonly string[] {
   const moved = servers.filter((each) => hasMembershipOf(old, each) && !old.servers.includes(each.address));
   const namesOf = (some: readonly Server[]): string =>

@@ -25,7 +25,7 @@ interface LongLocks {
   readonly listed: readonly Endpoint[];
 }
 
-/** It ignores stamps, since the locks belong to the old list. @internal */
+/** It ignores which membership a server stores, since the locks belong to the old one. @internal */
 export async function findLongLocks(
   context: LockerContext,
   endpoints: readonly Endpoint[],

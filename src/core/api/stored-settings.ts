@@ -1,5 +1,5 @@
 /**
- * Fails the start of a process whose list or settings differ from those that the servers store.
+ * Fails the start of a process whose membership differs from the one that the servers store.
  *
  * Suppose a release changes `maxValidityMs`. If its processes started normally, a rolling update would go on
  * to stop all the old ones. From then on no lock would be granted.
@@ -18,7 +18,7 @@ import type { PeekReply } from "../store/backend.js";
 const MAX_START_DELAY_MS = 4_000;
 
 /**
- * Asks the servers for their stamps, and changes nothing on them. Rejects with `DEPLOYMENT_MISMATCH`.
+ * Asks the servers for their memberships, and changes nothing on them. Rejects with `DEPLOYMENT_MISMATCH`.
  *
  * It has a context of its own, which reports nothing. A locker reports each fault only once, and the
  * application can't have added its listeners yet.
@@ -36,7 +36,9 @@ export async function rejectOtherSettings(resolved: ResolvedOptions, system: Sys
   }
 }
 
-/** Resolves when a quorum has our stamp, when any server has another, or when all have replied or failed. */
+/**
+ * Resolves when a quorum has our membership, when any server has another, or when all have replied or failed.
+ */
 function peekUntilQuorum(context: LockerContext): Promise<unknown> {
   return readRound<Answer<PeekReply>>(context, {
     async read(endpoint) {

@@ -1,5 +1,6 @@
 /**
- * Derives the list that a locker's stamp names (`protocol/membership.ts`). This is part of the stored format.
+ * Derives a locker's membership from its options (`protocol/membership.ts`). This is part of the stored
+ * format.
  */
 import { hash } from "node:crypto";
 import { nameWithoutKind } from "../errors/backend-name.js";
@@ -39,12 +40,12 @@ export function resolveMembership(
   };
 }
 
-/** The id of a list that has no `listId`. */
+/** The id of a membership that has no `listId`. */
 export function defaultIdOf(backends: readonly Backend[]): string {
   return backends.length === 1 ? ONE_SERVER : idOf(backends.map(fullAddressOf).sort().join("\n"));
 }
 
-/** A backend's address as a stamp stores it, and as errors show it, such as "10.0.0.1:6379/0/ql". */
+/** A backend's address as a stored membership has it, and as errors show it, such as "10.0.0.1:6379/0/ql". */
 export function storedAddressOf(backend: Backend): string {
   const address = fullAddressOf(backend);
   const readable = address

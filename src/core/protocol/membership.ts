@@ -1,12 +1,12 @@
 /**
- * Stamps: how servers refuse clients that have another list of backends.
+ * Membership: how servers refuse clients that have other backends or settings.
  *
- * Clients with the same list exclude each other, because any two quorums of that list share a server. Clients
- * with different lists don't: ABC and ABD could lock one key on A and C, and on B and D. So each server
- * stores a stamp that names one list, and only votes for clients that have this list. A server without a
- * stamp is blank. It is new, or has lost its data.
+ * Clients with the same membership exclude each other, because any two of its quorums share a server. Clients
+ * with different memberships don't: ABC and ABD could lock one key on A and C, and on B and D. So each server
+ * stores one membership, and only votes for clients that have it. A server without a membership is blank. It
+ * is new, or has lost its data.
  *
- * This file decides which blank servers a client may stamp. Only an operator overwrites a stamp
+ * This file decides which blank servers a client may set up. Only an operator overwrites a stored membership
  * (`membership-change.ts`).
  */
 
@@ -28,17 +28,21 @@ export interface Membership {
   readonly maxValidityMs: number;
 }
 
+/** A server's record of its membership. It is part of the metadata record (`metadata.ts`). */
 export interface StoredMembership extends Membership {
   /**
-   * The incarnations that were blank when the list was first used. They have never voted, so they can't have
-   * lost a lock. The last entry may be {@link UNVOUCHED}.
+   * The incarnations that were blank when the membership was first used. They have never voted, so they can't
+   * have lost a lock. The last entry may be {@link UNVOUCHED}.
    */
   readonly initialMembers: readonly string[];
   /** `change-servers` has taken the server out of service, so it votes for nobody. */
   readonly isRetired: boolean;
 }
 
-/** The quorum in a stamp that names no list, such as that of a server that was blank when it was retired. */
+/**
+ * The quorum in a record that stands for no membership, such as that of a server that was blank when it was
+ * retired.
+ */
 export const NO_MEMBERSHIP = 0;
 
 export function isSameMembership(a: Membership, b: Membership): boolean {
@@ -51,7 +55,9 @@ export function isSameMembership(a: Membership, b: Membership): boolean {
   );
 }
 
-/** A client's list. Its other rules need `maxValidityMs` too, so its settings keep that apart. */
+/**
+ * A client's membership. The client's other rules need `maxValidityMs` too, so its settings keep that apart.
+ */
 export function membershipOf(settings: {
   readonly list: Omit<Membership, "maxValidityMs">;
   readonly maxValidityMs: number;
@@ -64,17 +70,17 @@ export function toStored(membership: Membership, initialMembers: readonly string
 }
 
 /**
- * Marks founders that only passed for new because they were intact. They may have restarted a minute ago, and
- * have lost an hour's minimum hold. It is stored among their names (`metadata-format.ts`).
+ * Marks initial members that only passed for new because they were intact. They may have restarted a minute
+ * ago, and have lost an hour's minimum hold. It is stored among their names (`metadata-format.ts`).
  */
 const UNVOUCHED = "unvouched";
 
-/** True if `init` or a durable server has shown that the founders had never been used. */
+/** True if `init` or a durable server has shown that the initial members had never been used. */
 export function isVouchedFor({ initialMembers }: StoredMembership): boolean {
   return !initialMembers.includes(UNVOUCHED);
 }
 
-/** What a client has found on one server. "other" is any stamp but its own, including a retired one. */
+/** What a client has found on one server. "other" is any membership but its own, including a retired one. */
 export type FoundMembership =
   | { readonly kind: "silent" }
   | { readonly kind: "other" }
@@ -94,7 +100,7 @@ export interface BlankServer {
 
 export interface MembershipWriter {
   readonly membership: Membership;
-  /** Its own stamp, if the client has seen it earlier, and no other stamp since. */
+  /** The stored form of its membership, if the client has seen it earlier, and no other membership since. */
   readonly remembered: StoredMembership | undefined;
   /** The client's previous read, which had ended before the current one began. */
   readonly previous: readonly FoundMembership[];
@@ -115,7 +121,8 @@ export function membershipsToWrite(
   seen: readonly FoundMembership[],
   { membership, remembered, previous, isInit }: MembershipWriter,
 ): readonly MembershipWrite[] | "read-again" {
-  // Otherwise two lists that share servers would each take some of them, and both go on locking.
+  // Otherwise the clients of two memberships that share servers would each take some of them, and both go on
+  // locking.
   if (seen.some(({ kind }) => kind === "other")) return [];
 
   const blank = seen.filter((each) => each.kind === "blank");
@@ -132,20 +139,20 @@ export function membershipsToWrite(
     };
   };
 
-  // The list is in use, so a blank server has restarted, or the first client hasn't reached it yet.
+  // The membership is in use, so a blank server has restarted, or the first client hasn't reached it yet.
   if (own.length > 0) return blank.map((server) => write(server, own));
 
-  // Otherwise a wrong list could start up while the one server that would refuse it is silent.
+  // Otherwise a misconfigured client could start up while the one server that would refuse it is silent.
   if (blank.length < seen.length) return [];
 
   // Two reads show that all servers were blank at the same moment. With one, a slow client could read the
-  // durable server before it is stamped, and the others after they have granted a lock and lost it.
+  // durable server before it is set up, and the others after they have granted a lock and lost it.
   const isUnchanged = ({ incarnation }: FoundBlank, index: number): boolean =>
     previous[index]?.kind === "blank" && previous[index].incarnation === incarnation;
   if (!blank.every(isUnchanged)) return "read-again";
 
   // The durable servers go first. Otherwise Redis and memcached could grant a lock and restart, while etcd
-  // still looks as if the list had never been used.
+  // still looks as if the membership had never been used.
   const durable = blank.filter(({ isDurable }) => isDurable);
   const names = blank.map(({ incarnation }) => incarnation);
   const initialMembers = isInit || durable.length > 0 ? names : areNew(blank) ? [...names, UNVOUCHED] : [];
@@ -155,9 +162,10 @@ export function membershipsToWrite(
 }
 
 /**
- * For a list whose servers are all blank: true if no lease can be valid. Servers that have all just restarted
- * under a frozen holder are blank too. But a durable server would have kept its stamp, and servers that have
- * lost nothing for a whole quarantine would have kept theirs since any lease that is still valid began.
+ * For a membership whose servers are all blank: true if no lease can be valid. Servers that have all just
+ * restarted under a frozen holder are blank too. But a durable server would have kept its membership, and
+ * servers that have lost nothing for a whole quarantine would have kept theirs since any lease that is still
+ * valid began.
  */
 export function areNew(all: readonly BlankServer[]): boolean {
   return all.some(({ isDurable }) => isDurable) || all.every(({ isIntact }) => isIntact);

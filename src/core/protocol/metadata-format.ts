@@ -1,6 +1,6 @@
 /**
  * The text of the metadata record, which is the same in every store. Only this file writes or parses it, and
- * `stored-voters.ts` for the versions before stamps.
+ * `stored-voters.ts` for the versions that stored no membership.
  *
  * ```text
  * ql1 INCARNATION QUARANTINED_UNTIL QUARANTINE_MS MEMBERSHIP [intact=NAME/TIME] [NEWER_FIELDS]
@@ -9,14 +9,14 @@
  * - INCARNATION is `D.[ORIGIN.][LOSSES.]ID`. D is the first letter of the durability. ORIGIN comes from the
  *   store, and may have dots of its own. ID is random, and ends in `-evicted` if an eviction has started the
  *   incarnation.
- * - MEMBERSHIP is `blank`, or the three words `MEMBERSHIP_ID/DURABLE/QUORUM/MAX_VALIDITY_MS SERVERS
- *   INITIAL_MEMBERS`. Servers and founders are separated by `;`, and `-` stands for none. INITIAL_MEMBERS is
- *   `retired` for a retired stamp.
- * - In a retired stamp, MEMBERSHIP_ID is `none` if the server was blank (`membership-change.ts`). It starts
- *   with `moved:` if SERVERS names the list that has replaced this server.
- * - Two marks may stand among the founders, because every version copies those from stamp to stamp:
- *   `unvouched` (`membership.ts`), and `kept-addresses`, which an earlier `change-servers` wrote and nothing
- *   reads.
+ * - MEMBERSHIP is `blank`, or three words: `MEMBERSHIP_ID/DURABLE/QUORUM/MAX_VALIDITY_MS`, SERVERS and
+ *   INITIAL_MEMBERS. Servers and initial members are separated by `;`, and `-` stands for none.
+ *   INITIAL_MEMBERS is `retired` for a retired membership.
+ * - In a retired membership, MEMBERSHIP_ID is `none` if the server was blank (`membership-change.ts`). It
+ *   starts with `moved:` if SERVERS names the membership that has replaced this server.
+ * - Two marks may stand among the initial members, because every version copies those to each server that it
+ *   sets up: `unvouched` (`membership.ts`), and `kept-addresses`, which an earlier `change-servers` wrote and
+ *   nothing reads.
  * - NAME is the end of the incarnation, and TIME is {@link Metadata.intactSinceMs}.
  *
  * Redis's scripts can't call this file, so two of them read the text themselves. `lua/read.lua` looks for
@@ -30,7 +30,7 @@ export type Durability = "volatile" | "durable" | "off";
 
 export interface Metadata {
   /**
-   * Identifies one lifetime of the server's data under one stamp.
+   * Identifies one lifetime of the server's data under one membership.
    */
   readonly incarnation: string;
   /** When the quarantine ends, in milliseconds on the backend's clock. 0 if there is none. */
@@ -46,8 +46,8 @@ export interface Metadata {
   readonly membership: StoredMembership | undefined;
   /**
    * Since when the server has kept every lock, in milliseconds since 1970. Only calls with a minimum hold
-   * depend on it (`hold.ts`). Undefined if the server can't have lost any, or if an older version has written
-   * this incarnation. 0 after `init --assume-new`.
+   * depend on it (`min-hold.ts`). Undefined if the server can't have lost any, or if an older version has
+   * written this incarnation. 0 after `init --assume-new`.
    */
   readonly intactSinceMs?: number | undefined;
   /**
@@ -83,7 +83,7 @@ const NOTHING = "-";
  */
 const INTACT_FIELD = /^intact=(\S+)\/(\d+)$/;
 const INTACT_NAME_LENGTH = 16;
-/** Separates the servers of a stamp, and its founders. */
+/** Separates the servers of a stored membership, and its initial members. */
 export const LIST_SEPARATOR = ";";
 
 export function formatMetadata(metadata: Metadata): string {

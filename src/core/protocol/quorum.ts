@@ -1,6 +1,6 @@
 /**
  * Majority quorums (Thomas 1979; Gifford 1979). Mutual exclusion rests on one fact: any two quorums of a
- * list share a backend, and that backend holds at most one lock per key.
+ * membership share a backend, and that backend holds at most one lock per key.
  */
 
 /** The smallest valid quorum for `n` backends: more than half. */

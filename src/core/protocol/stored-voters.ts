@@ -1,9 +1,9 @@
 /**
- * Reads the metadata record of the versions before stamps, so that `change-servers` can take their servers
- * over. Nothing writes this format any more.
+ * Reads the metadata record of the versions that stored no membership, so that `change-servers` can take
+ * their servers over. Nothing writes this format any more.
  *
  * Those versions stored the voters of a deployment by id, and on each server its own id. We present that as a
- * stamp that no client has: its id is the server's, and its servers are the voters' ids.
+ * membership that no client has: its id is the server's, and its servers are the voters' ids.
  */
 import { majority } from "./quorum.js";
 import { NO_MEMBERSHIP, type Membership, type StoredMembership } from "./membership.js";
@@ -41,7 +41,7 @@ export function parseStoredVoters(text: string): EarlierRecord | undefined {
   return { incarnation, quarantinedUntil: Number(quarantinedUntil), quarantineMs: 0, membership };
 }
 
-/** True if the list comes from such a record. It still does once `change-servers` has retired it. */
+/** True if the membership comes from such a record. It still does once `change-servers` has retired it. */
 export function isStoredVoters({ id }: Membership): boolean {
   return id.startsWith(ID_PREFIX);
 }

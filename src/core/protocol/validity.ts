@@ -8,7 +8,7 @@
  */
 import { after, type Instant } from "./time.js";
 
-/** What limits the validity of a lease in one deployment. */
+/** What limits the validity of a lease under one membership. */
 export interface ClockBounds {
   /** The largest drift of any clock from true time, to either side, in parts per million. */
   readonly driftPpm: number;
@@ -62,7 +62,7 @@ export function ttlMsFor(forMs: number, bounds: ClockBounds): number {
 
 /** The settings that determine the length of a quarantine. */
 export interface QuarantineBounds {
-  /** No lease of the deployment is valid for longer than this, whatever the TTL of its lock. */
+  /** No lease under this membership is valid for longer than this, whatever the TTL of its lock. */
   readonly maxValidityMs: number;
   /** The largest difference between any two wall clocks of the deployment. */
   readonly clockSkewMs: number;

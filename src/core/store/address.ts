@@ -1,10 +1,10 @@
 /**
  * The address of a backend: its server, and the namespace of its records on that server.
  *
- * A list is identified by its addresses (`protocol/membership.ts`). Suppose the list is A, B and C, a worker
- * uses another prefix on A, and the address leaves out the prefix. The worker would take its own empty
- * namespace for the restarted A, and stamp it. A would then vote twice, so one client could lock a key on A
- * and B while the worker locks it on A and C.
+ * A membership is identified by its addresses (`protocol/membership.ts`). Suppose the servers are A, B and C,
+ * a worker uses another prefix on A, and the address leaves out the prefix. The worker would take its own
+ * empty namespace for the restarted A, and set it up. A would then vote twice, so one client could lock a key
+ * on A and B while the worker locks it on A and C.
  *
  * The opposite mistake only costs availability: a client that has another address for the same place is
  * refused until it sets `listId`. So if two spellings may or may not mean the same place, they must give

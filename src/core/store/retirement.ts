@@ -1,6 +1,6 @@
 /**
- * Tells the refusal by a retired backend from that by another list's. Users see one code for both, and a
- * `BackendError` is public, so it has no field for the difference.
+ * Tells the refusal by a retired backend from that by a backend of another membership. Users see one code for
+ * both, and a `BackendError` is public, so it has no field for the difference.
  */
 import type { BackendError } from "../errors/errors.js";
 

@@ -1,4 +1,4 @@
-/** Conformance: a backend only votes for clients that have its stamp. */
+/** Conformance: a backend only votes for clients that have its membership. */
 import { membershipOf, toStored } from "../../core/protocol/membership.js";
 import type { Deployment } from "../../core/store/backend.js";
 import { checkRejects, checkSame } from "./check.js";
@@ -130,7 +130,7 @@ export const metadataCases: readonly ConformanceCase[] = [
   }),
 ];
 
-/** The most backends that a locker accepts, with the longest addresses that a stamp stores. */
+/** The most backends that a locker accepts, with the longest addresses that a membership can have. */
 const LARGEST_MEMBERSHIP: Deployment["list"] = {
   id: "x".repeat(64),
   servers: Array.from({ length: 31 }, (_, i) => `${i}`.padEnd(213, "x")),

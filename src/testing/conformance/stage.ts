@@ -129,7 +129,7 @@ export async function putInService(context: ConformanceContext, session: Backend
   checkSame("the status of a backend that has been set up", (await session.status()).kind, "in-service");
 }
 
-/** Replaces any stamp with that of the context's list. A session with other settings passes its own. */
+/** Replaces any stored membership with the context's. A session with other settings passes its own. */
 export async function setUpBackend(
   { deployment }: Pick<ConformanceContext, "deployment">,
   session: BackendSession,
@@ -187,7 +187,7 @@ export async function blankBackend(
   return { session, identity };
 }
 
-/** Wipes and stamps the backend, and returns a session and its quarantine. */
+/** Wipes the backend, sets it up, and returns a session and its quarantine. */
 export async function wipedBackend(
   context: ConformanceContext,
   overrides?: Partial<Deployment>,

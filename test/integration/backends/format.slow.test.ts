@@ -29,7 +29,7 @@ const OLDER_SAMPLES: Readonly<Record<string, readonly string[]>> = {
 function itKeepsItsFormat(store: StoreOfKind): void {
   test("writes exactly what its sample shows", async ({ after }) => {
     const { sample, raw, backend, address, membership, session, counter, mask } = await setUp(store, after);
-    // The id of a list of several servers is a hash of these.
+    // The id of a membership of several servers is a hash of these.
     expect(withServer(backend.address, nameWithoutKind(backend))).toBe(address);
 
     await eventually("the table exists", () => session.status());

@@ -42,7 +42,7 @@ function over(servers: readonly RunningRedis[], maxValidity = "2s"): readonly st
 const RUN = ["--key", "k", "--", "true"];
 
 await describeWithServer("redis-7", "quorum-lock change-servers", (server) => {
-  test.concurrent("grows from one server to three, and refuses the old list", async ({
+  test.concurrent("grows from one server to three, and refuses the old membership", async ({
     say,
     lock,
     redises,

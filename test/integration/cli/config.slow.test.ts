@@ -124,7 +124,7 @@ test("run takes its settings from the file, and its backends from a variable", a
   const options = { cwd: folder, env: { QUORUM_LOCK_BACKENDS: urls } };
   const run = cli(["run", "--key", "k", "--", "echo", "ran"], options);
   expect([await run.exited, run.stdout(), run.stderr()]).toEqual([0, "ran\n", ""]);
-  // The metadata record shows the settings of the deployment.
+  // The metadata record shows the settings of the membership.
   const other = cli(["run", "--key", "k", "--max-validity", "6s", "--", "true"], options);
   expect(await other.exited).toBe(64);
   expect(other.stderr()).toMatch(/configured otherwise|maxValidityMs|max validity/);

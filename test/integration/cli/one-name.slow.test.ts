@@ -63,7 +63,7 @@ await describeWithServer("redis-7", "--prefix", (server) => {
     expect([await run.exited, run.stdout()]).toEqual([0, "ran\n"]);
   });
 
-  test("applies to --remove, so that production keeps its stamp", async ({ cli }) => {
+  test("applies to --remove, so that production keeps its membership", async ({ cli }) => {
     const other = ["--prefix", "other"];
     expect(await cli(["init", ...other, ...backends]).exited).toBe(0);
     const moved = [...backends.slice(0, 4), "--remove", backends[5] ?? ""];

@@ -77,17 +77,20 @@ await describeWithServer("redis-7", "servers that have just started", (server) =
   test.concurrent.for([
     ["--max-validity", "", ["--max-validity", "5s"]],
     ["durable", "?durable=true", []],
-  ] as const)("get no stamp from a check with the wrong %s", async ([, query, options], { cli, redises }) => {
-    const servers = await redises(3, { server, aclLines });
-    await initServers(servers);
-    await servers[0]?.restart("lost");
+  ] as const)(
+    "get no membership from a check with the wrong %s",
+    async ([, query, options], { cli, redises }) => {
+      const servers = await redises(3, { server, aclLines });
+      await initServers(servers);
+      await servers[0]?.restart("lost");
 
-    await cli([
-      "check",
-      ...backendsOf(servers.slice(0, 1), query),
-      ...backendsOf(servers.slice(1)),
-      ...options,
-    ]).exited;
-    expect(await servers[0]?.cli("EXISTS", "ql:meta")).toBe(0);
-  });
+      await cli([
+        "check",
+        ...backendsOf(servers.slice(0, 1), query),
+        ...backendsOf(servers.slice(1)),
+        ...options,
+      ]).exited;
+      expect(await servers[0]?.cli("EXISTS", "ql:meta")).toBe(0);
+    },
+  );
 });

@@ -1,4 +1,4 @@
-/** Bugs in the rules about restarts, failovers, stamps and changes of the server list. */
+/** Bugs in the rules about restarts, failovers, the membership and changes of servers. */
 import type { Incident } from "../../simulation/restart-world.js";
 import { byProperty, bySimulation, byTest, edit, type Bug, type Catcher } from "../bug.js";
 
@@ -61,17 +61,17 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
     caughtBy: bySimulation("ordinary-faults", ["liveness"], { worlds: 50, isAlone: true }),
   },
   {
-    name: "a stamp applies to any incarnation",
+    name: "a membership is written to any incarnation",
     edits: [edit(METADATA, "current.incarnation !== incarnation", "false")],
     caughtBy: bySimulation("setup-behind-proxies", ["exclusion"], { worlds: 5_000 }),
   },
   {
-    name: "a backend with another stamp votes",
+    name: "a backend with another membership votes",
     edits: [edit(METADATA, "stored.isRetired || !isSameMembership(stored, membership) ||", "")],
     caughtBy: bySimulation("changing-servers", ["exclusion"]),
   },
   {
-    name: "without the rule that a server only votes for clients with its stamp",
+    name: "without the rule that a server only votes for clients with its membership",
     edits: [edit(METADATA, "stored.isRetired || !isSameMembership(stored, membership) ||", "")],
     caughtBy: byIncident(
       "clients have a subset, a superset, other servers or another maxValidityMs",
@@ -79,25 +79,25 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
     ),
   },
   {
-    name: "without the rule that a new stamp starts a quarantine",
+    name: "without the rule that a new membership starts a quarantine",
     edits: [edit(MEMBERSHIP, "naming !== undefined", "true")],
     caughtBy: byIncident("a majority loses its data under a frozen or partitioned holder", TWO_HOLDERS),
   },
   {
-    name: "without the rule that init skips no quarantine on a list that is in use",
+    name: "without the rule that init skips no quarantine on a membership that is in use",
     edits: [edit(MEMBERSHIP, "naming !== undefined", "naming !== undefined || isInit")],
     caughtBy: byIncident("a hook runs init after a majority has restarted", TWO_HOLDERS),
   },
   {
-    name: "without the rule that a client that sees another stamp stops locking",
+    name: "without the rule that a client that sees another membership stops locking",
     edits: [edit(SERVERS, "if (otherMembership !== undefined) return", "if (false) return")],
     caughtBy: byIncident(
-      "a wrong list takes a restarted server, until an operator repairs it",
+      "a wrong membership takes a restarted server, until an operator repairs it",
       "instead of DEPLOYMENT_MISMATCH",
     ),
   },
   {
-    name: "without the rule that a client that sees another stamp stops extending",
+    name: "without the rule that a client that sees another membership stops extending",
     edits: [
       edit(EXTEND, "if (servers.seesOtherMembership)", "if (false)"),
       edit(EXTEND, "servers.seesOtherMembership ?", "false ?"),
@@ -108,15 +108,15 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
     ),
   },
   {
-    name: "without the rule that a client that sees another list's stamp ends its leases",
+    name: "without the rule that a client that sees another membership ends its leases",
     edits: [edit(SERVERS, "this.#onRivalMembership?.();", ";")],
     caughtBy: byIncident(
-      "a wrong list takes a restarted server and its lock, and the right list learns of it late",
+      "a wrong membership takes a restarted server and its lock, and the right clients learn of it late",
       TWO_HOLDERS,
     ),
   },
   {
-    name: "without the rule that a client that sees another stamp stops stamping",
+    name: "without the rule that a client that sees another membership stops setting up servers",
     edits: [
       edit(MEMBERSHIP, 'seen.some(({ kind }) => kind === "other")', "false"),
       edit(SURVEY, "if (client.problem() !== undefined) return;", ""),
@@ -126,12 +126,12 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
     caughtBy: byIncident("a server restarts under a client that a change has left behind", REFUSED),
   },
   {
-    name: "without the rule that a stamp is only written to the incarnation that was read",
+    name: "without the rule that a membership is only written to the incarnation that was read",
     edits: [edit(METADATA, "current.incarnation !== incarnation", "false")],
-    caughtBy: byIncident("a first stamp is delayed until its server has lost a lock", TWO_HOLDERS),
+    caughtBy: byIncident("a first membership is delayed until its server has lost a lock", TWO_HOLDERS),
   },
   {
-    name: "without the rule that a client remembers its stamp",
+    name: "without the rule that a client remembers its membership",
     edits: [edit(MEMBERSHIP, ".concat(remembered ?? [])", "")],
     caughtBy: byIncident(
       "two servers restart under a running client, while the third stays down",
@@ -139,15 +139,15 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
     ),
   },
   {
-    name: "without the rule that the first stamp needs all servers to be blank",
+    name: "without the rule that the first membership needs all servers to be blank",
     edits: [edit(MEMBERSHIP, "blank.length < seen.length", "blank.length < membership.quorum")],
     caughtBy: byIncident(
-      "a wrong list starts while the one server that would refuse it is silent",
+      "a wrong membership starts while the one server that would refuse it is silent",
       TWO_HOLDERS,
     ),
   },
   {
-    name: "without the rule that the first stamp needs two reads",
+    name: "without the rule that the first membership needs two reads",
     edits: [edit(MEMBERSHIP, "!blank.every(isUnchanged)", "false")],
     caughtBy: byIncident(
       "a slow first client reads one server before a lock is lost, and the others afterwards",
@@ -155,25 +155,25 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
     ),
   },
   {
-    name: "without the rule that the durable servers are stamped first",
+    name: "without the rule that the durable servers are set up first",
     edits: [edit(MEMBERSHIP, "(durable.length > 0 ? durable : blank)", "blank")],
-    caughtBy: byIncident("the durable server misses its stamp, and the others restart", TWO_HOLDERS),
+    caughtBy: byIncident("the durable server misses its membership, and the others restart", TWO_HOLDERS),
   },
   {
-    name: "without the rule that founders skip the quarantine",
+    name: "without the rule that initial members skip the quarantine",
     edits: [edit(MEMBERSHIP, "toStored(membership, initialMembers)", "toStored(membership)")],
     caughtBy: byIncident(
-      "the first client dies after it has stamped the durable server",
+      "the first client dies after it has set up the durable server",
       "locking paused for too long",
     ),
   },
   {
-    name: "without the rule that only founders skip the quarantine",
+    name: "without the rule that only initial members skip the quarantine",
     edits: [edit(MEMBERSHIP, "initialMembers.includes(incarnation)", "initialMembers.length > 0")],
     caughtBy: byIncident("a majority loses its data under a frozen or partitioned holder", TWO_HOLDERS),
   },
   {
-    name: "without the rule that servers that have all just restarted are no founders",
+    name: "without the rule that servers that have all just restarted aren't initial members",
     edits: [edit(MEMBERSHIP, "isInit || durable.length > 0", "true")],
     caughtBy: byIncident("all servers restart under a frozen or partitioned holder", TWO_HOLDERS),
   },
@@ -191,7 +191,7 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
     edits: [
       edit(MEMBERSHIP_CHANGE, "old.servers.length - reached.length < old.quorum", "reached.length > 0"),
     ],
-    caughtBy: byIncident("a change leaves out a quorum of the old list", TWO_HOLDERS),
+    caughtBy: byIncident("a change leaves out a quorum of the old membership", TWO_HOLDERS),
   },
   {
     name: "without the rule that only the stored voters count for a takeover",
@@ -209,20 +209,23 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
     caughtBy: byIncident("a takeover meets an interrupted change of the stored voters", TWO_HOLDERS),
   },
   {
-    name: "without the rule that a change stamps a server that has become blank",
+    name: "without the rule that a change sets up a server that has become blank",
     edits: [edit(CHANGE_SERVERS, "found.membership === undefined || votesFor(next, found)", "false")],
-    caughtBy: byIncident("a change retires and stamps a server that keeps losing its record", "run it again"),
+    caughtBy: byIncident(
+      "a change retires and sets up a server that keeps losing its record",
+      "run it again",
+    ),
   },
   {
-    name: "without the rule that a change stops if an old stamp has come back",
+    name: "without the rule that a change stops if an old membership has come back",
     edits: [edit(CHANGE_SERVERS, "found.membership === undefined || votesFor(next, found)", "true")],
     caughtBy: byIncident(
-      "a backup brings the old stamp back while a change waits for the old leases",
+      "a backup brings the old membership back while a change waits for the old leases",
       TWO_HOLDERS,
     ),
   },
   {
-    name: "without the rule that a stamp at another address only counts if its server is removed or renamed",
+    name: "without the rule that a membership at another address only counts if its server is removed or renamed",
     edits: [edit(MEMBERSHIP_CHANGE, "(isRemoved || isRenamed) &&", "")],
     caughtBy: byIncident("a change moves to copies that nothing gives away", TWO_HOLDERS),
   },
@@ -250,7 +253,7 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
     ),
   },
   {
-    name: "without the rule that a removed server names the list that has replaced it",
+    name: "without the rule that a removed server names the servers that have replaced it",
     edits: [edit(MEMBERSHIP_CHANGE, "return { ...next, id,", "return { ...(server.membership ?? next),")],
     caughtBy: byIncident(
       "a change moves back to the removed servers, and forgets those that replaced them",
@@ -258,7 +261,7 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
     ),
   },
   {
-    name: "without the rule that a removed server doesn't count for the list that has replaced it",
+    name: "without the rule that a removed server doesn't count for the membership that has replaced it",
     edits: [edit(MEMBERSHIP_CHANGE, "if (isForwarding(old)) return false;", "")],
     caughtBy: byIncident(
       "a change moves back to the removed servers, and forgets those that replaced them",
@@ -266,7 +269,7 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
     ),
   },
   {
-    name: "without the rule that a copy of the only server needs a new stamp",
+    name: "without the rule that a copy of the only server is set up again",
     edits: [edit(MEMBERSHIP_CHANGE, "isOwn: hasNewMembership &&", "isOwn:")],
     caughtBy: byIncident(
       "a move to a copy of the only server is interrupted once the original is retired",
@@ -282,17 +285,17 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
     ),
   },
   {
-    name: "without the rule that a renamed server still counts once it has its new stamp",
+    name: "without the rule that a renamed server still counts once it has its new membership",
     edits: [edit(MEMBERSHIP_CHANGE, "isRenamed && hasNewMembership && old.isRetired", "false")],
     caughtBy: byIncident(
-      "a rename is interrupted when all servers but one have their new stamp",
+      "a rename is interrupted when all servers but one have their new membership",
       "too few of them were reached",
     ),
   },
   {
     name: "without the rule that a change reaches every new server",
     edits: [edit(MEMBERSHIP_CHANGE, "!isRemoved && !hasReplied", "false")],
-    caughtBy: byIncident("a change misses a server that both lists have", REFUSED),
+    caughtBy: byIncident("a change misses a server that both memberships have", REFUSED),
   },
   {
     name: "without the rule that a change outwaits the old leases",
@@ -302,20 +305,20 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
     caughtBy: byIncident("a change shortens maxValidityMs under a frozen or partitioned holder", TWO_HOLDERS),
   },
   {
-    name: "without the rule that a change saves the retired stamps",
+    name: "without the rule that a change saves the retired memberships",
     edits: [edit(CHANGE_SERVERS, "await saveAll(context, change, options, { areAllRetired: true });", "")],
     caughtBy: byIncident(
-      "the old servers restart from their snapshots, after a change was killed at its first new stamp",
+      "the old servers restart from their snapshots, after a change was killed at its first new membership",
       TWO_HOLDERS,
     ),
   },
   {
-    name: "without the rule that a change saves the new stamps",
+    name: "without the rule that a change saves the new memberships",
     edits: [edit(CHANGE_SERVERS, "await saveAll(context, change, options); return", "return")],
     caughtBy: byIncident("all servers restart from their snapshots after a change", REFUSED),
   },
   {
-    name: "without the rule that a change needs a stamp that names the old list",
+    name: "without the rule that a change needs a server that stores the old membership",
     edits: [edit(MEMBERSHIP_CHANGE, "if (isOldMembershipUnknown(servers, memberships))", "if (false)")],
     caughtBy: byIncident("a change reaches none of the old servers", TWO_HOLDERS),
   },
@@ -325,20 +328,20 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
     caughtBy: byIncident("a server is listed twice under a pinned id", TWO_HOLDERS),
   },
   {
-    name: "without the rule that the stamp of a lone server leaves out its address",
+    name: "without the rule that the membership of a lone server leaves out its address",
     edits: [edit(MEMBERSHIP_OPTIONS, "backends.length === 1", "false")],
     caughtBy: byIncident("a host reaches the only server through a tunnel", REFUSED),
   },
   {
-    name: "without the rule that founders must be intact for a whole quarantine",
+    name: "without the rule that initial members must be intact for a whole quarantine",
     edits: [edit(SURVEY, "intactMs >= deployment.quarantineMs", "intactMs >= deployment.quarantineMs / 20")],
     caughtBy: byIncident("all servers restart under a frozen or partitioned holder", TWO_HOLDERS),
   },
   {
-    name: "without the rule that founders must all be intact",
+    name: "without the rule that initial members must all be intact",
     edits: [edit(MEMBERSHIP, "all.every(({ isIntact })", "all.some(({ isIntact })")],
     caughtBy: byIncident(
-      "the stamped servers restart, while the third has been blank all along",
+      "the servers that were set up restart, while the third has been blank all along",
       TWO_HOLDERS,
     ),
   },
@@ -395,7 +398,7 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
     caughtBy: byIncident("all servers restart from snapshots that predate a hold", RAN_TWICE),
   },
   {
-    name: "without the rule that a server's uptime doesn't date an operator's stamp",
+    name: "without the rule that a server's uptime doesn't date a membership that an operator has written",
     edits: [
       edit(
         METADATA,
@@ -483,8 +486,8 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
     caughtBy: BY_MAINTENANCE,
   },
   {
-    name: "a server votes for any list",
+    name: "a server votes for any membership",
     edits: [edit(METADATA, "!isSameMembership(stored, membership)", "false")],
-    caughtBy: byProperty("a wrong list is refused", "test/simulation/properties/memberships.test.ts"),
+    caughtBy: byProperty("a wrong membership is refused", "test/simulation/properties/memberships.test.ts"),
   },
 ];

@@ -1,4 +1,4 @@
-/** The stamp rules in every history of a small world. The nightly file has larger ones. */
+/** The membership rules in every history of a small world. The nightly file has larger ones. */
 import { expect, test } from "vitest";
 import { hasTwoHolders, itKeepsThePromises } from "./promises.js";
 import { search, type Bounds } from "./search.js";
@@ -22,7 +22,7 @@ itKeepsThePromises([
 // These also show that the search can find two holders.
 test.for<[string, Bounds]>([
   ["init runs after all servers have restarted", { members: "A", hasLateInit: true }],
-  ["a server that two lists share loses its stamp", { members: "ABC", wrong: "A", losses: 1 }],
+  ["a server that two memberships share loses its record", { members: "ABC", wrong: "A", losses: 1 }],
 ])("a lock can have two holders if %s", ([, bounds]) => {
   expect(search(bounds, hasTwoHolders).history).toContain("A restarts empty");
 });

@@ -1,4 +1,4 @@
-/** What the stamp rules promise, as questions about one state. */
+/** What the membership rules promise, as questions about one state. */
 import { expect, test } from "vitest";
 import { changeVerdict, resolveChange } from "../../../src/core/protocol/membership-change.js";
 import {
@@ -17,7 +17,9 @@ export function hasTwoHolders(world: World, bounds: Bounds): boolean {
   return world.isHeld && memberships.some((each) => votersOf(world, each).length >= each.quorum);
 }
 
-/** While all lists agree, a new client that hears every server must make progress with the blank ones. */
+/**
+ * While all memberships agree, a new client that hears every server must make progress with the blank ones.
+ */
 function needsOperator(world: World, bounds: Bounds): boolean {
   const { members } = bounds;
   if (world.running.length > 1 || world.hasChangeBegun) return false;
@@ -26,7 +28,9 @@ function needsOperator(world: World, bounds: Bounds): boolean {
   return seen.some(({ kind }) => kind === "blank") && (writes === "read-again" || writes.length === 0);
 }
 
-/** A removed server that is blank may need the operator's confirmation, once no stamp names it. */
+/**
+ * A removed server that is blank may need the operator's confirmation, once no stored membership names it.
+ */
 function cannotRepeatChange(world: World, bounds: Bounds): boolean {
   const servers = changedServers(world, bounds, []);
   const removesBlank = servers.some(({ isRemoved, membership }) => isRemoved && membership === undefined);
@@ -36,7 +40,7 @@ function cannotRepeatChange(world: World, bounds: Bounds): boolean {
   return kind !== "ready" && kind !== "unchanged";
 }
 
-/** The verdict on a change back to the first list that reaches only these servers. */
+/** The verdict on a change back to the first membership that reaches only these servers. */
 function mayMoveBack(world: World, bounds: Bounds, reached: readonly string[], isRenaming: boolean): boolean {
   const found = reached.map((address) => ({
     address,
@@ -54,7 +58,7 @@ function mayMoveBack(world: World, bounds: Bounds, reached: readonly string[], i
 
 /**
  * An operator moves back, and forgets `--remove`. Assumption A6 excepts a loss of data, and a change that was
- * interrupted before it had stamped the servers that both lists share.
+ * interrupted before it had set up the servers that both memberships share.
  */
 function leavesNewMembershipRunning(world: World, bounds: Bounds): boolean {
   const { members, changeTo, isRenaming = false } = bounds;
@@ -70,7 +74,7 @@ function leavesNewMembershipRunning(world: World, bounds: Bounds): boolean {
 
 /**
  * With every server named, a move back needs no confirmation, however far the change has got. A copy that
- * still has the first list's stamp is refused for its id.
+ * still has the first membership is refused for its id.
  */
 function cannotMoveBack(world: World, bounds: Bounds): boolean {
   const names = Object.keys(world.servers);
@@ -84,7 +88,7 @@ const PROMISES = {
   "two holders": hasTwoHolders,
   "a restart needs an operator": needsOperator,
   "a change can't be repeated": cannotRepeatChange,
-  "a move back leaves the new list running": leavesNewMembershipRunning,
+  "a move back leaves the new membership running": leavesNewMembershipRunning,
   "a change can't be undone": cannotMoveBack,
 };
 

@@ -22,13 +22,15 @@ import {
   type StoredMembership,
 } from "../../../src/core/protocol/membership.js";
 
-/** Servers are letters, and a list is a word such as "ABC". In `changeTo`, "a" is another address of A. */
+/**
+ * Servers are letters, and a membership is a word such as "ABC". In `changeTo`, "a" is another address of A.
+ */
 export interface Bounds {
   readonly members: string;
   readonly durable?: string;
-  /** A wrong list, which is deployed once `members` is in use. */
+  /** A wrong membership, which is deployed once `members` is in use. */
   readonly wrong?: string;
-  /** The list of `change-servers`, which may be interrupted and repeated any number of times. */
+  /** The new membership of `change-servers`, which may be interrupted and repeated any number of times. */
   readonly changeTo?: string;
   /** The command has `--rename`. */
   readonly isRenaming?: boolean;
@@ -37,7 +39,7 @@ export interface Bounds {
    * they are copies, and the operator may forget `--remove`.
    */
   readonly copies?: Readonly<Record<string, string>>;
-  /** How many servers of `members` may lose their data once there is a second list. Default 0. */
+  /** How many servers of `members` may lose their data once there is a second membership. Default 0. */
   readonly losses?: number;
   /** One client reads one server at a time, and its writes may be delayed for any time. */
   readonly hasSlowClient?: boolean;
@@ -70,9 +72,9 @@ interface SlowClient {
 export interface World {
   readonly servers: Readonly<Record<string, Server>>;
   readonly isHeld: boolean;
-  /** The lists whose clients are running. */
+  /** The memberships whose clients are running. */
   readonly running: readonly string[];
-  /** By list, a stamp with all founders that any client may remember. */
+  /** By its members, each stored membership with all the initial members that any client may remember. */
   readonly remembered: Readonly<Record<string, StoredMembership>>;
   readonly slow?: SlowClient | undefined;
   /** The slow client's writes. Each is dropped when its server gets a new incarnation. */
@@ -168,7 +170,7 @@ function isOwn({ membership }: Server, expected: Membership): boolean {
   return membership !== undefined && !membership.isRetired && isSameMembership(membership, expected);
 }
 
-/** The servers that would grant the key to a client of this list. */
+/** The servers that would grant the key to a client of this membership. */
 export function votersOf({ servers }: World, membership: Membership): readonly string[] {
   return membership.servers.map(nameAt).filter((name) => {
     const server = servers[name] as Server;
@@ -186,7 +188,7 @@ export function foundMembershipOf(
   const isDurable = bounds.durable?.includes(name) === true;
   if (server.membership === undefined)
     return { kind: "blank", incarnation: name, isDurable, isIntact: server.isYoung !== true };
-  // A stamp's founders are among those of `remembered`, which `writesOf` adds.
+  // A stored membership's initial members are among those of `remembered`, which `writesOf` adds.
   return isOwn(server, membershipOf(members, bounds))
     ? { kind: "own", membership: toStored(membershipOf(members, bounds)) }
     : { kind: "other" };
@@ -239,7 +241,7 @@ function* promptSteps(world: World, bounds: Bounds, members: string): Generator<
       const who = `${remembers ? "a running" : "a new"} client of ${members}`;
       for (const write of writes === "read-again" ? [] : writes)
         yield [
-          `${who} hears ${replying.join("")}, and stamps ${write.server}`,
+          `${who} hears ${replying.join("")}, and sets up ${write.server}`,
           written(world, write, members),
         ];
     }
@@ -256,7 +258,7 @@ function* slowSteps(world: World, bounds: Bounds): Generator<Step> {
   const { slow, delayed } = world;
   for (const write of delayed)
     yield [
-      `the slow client's stamp reaches ${write.server}`,
+      `the slow client's write reaches ${write.server}`,
       written(world, write, write.membership.servers.join("")),
     ];
   if (slow === undefined) {
@@ -287,7 +289,7 @@ function* slowSteps(world: World, bounds: Bounds): Generator<Step> {
   }
 }
 
-// The second list
+// The second membership
 
 function* secondMembershipSteps(world: World, bounds: Bounds): Generator<Step> {
   const { members, wrong, changeTo } = bounds;
@@ -380,7 +382,7 @@ function* losses(world: World, bounds: Bounds): Generator<Step> {
   }
 }
 
-/** `members` is that of a stamp that isn't retired. */
+/** `members` is only given for a membership that isn't retired. */
 function written(
   world: World,
   { server: name, membership, skipsQuarantine }: Write,

@@ -38,8 +38,9 @@ const ALL_OFF = without([
 export const QUICK = { steps: [0, 0, 0, 1, 1, 1, 3], stepMs: 16, extends: 0.3 } as const;
 
 /**
- * All of these share a server, so each can notice the others. Most clients list the same servers, as after a
- * rollout. No data is lost beside them, because two lists can both lock once their shared servers are blank.
+ * All of these share a server, so each can notice the others. Most clients have the same servers, as after a
+ * rollout. No data is lost beside them, because the clients of two memberships can both lock once their
+ * shared servers are blank.
  */
 export const MEMBERSHIPS = [[3], [3, 0], [3, 0, 1], [3, 0, 1], [3, 0, 1], [3, 1, 2], [3, 2, 4]] as const;
 

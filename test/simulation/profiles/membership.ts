@@ -6,7 +6,7 @@ export const MEMBERSHIP = {
   "setup-race": {
     ...INSIDE,
     ...SMALL,
-    what: "clients race to stamp stores of different kinds, and are slow or killed between their reads and writes",
+    what: "clients race to set up stores of different kinds, and are slow or killed between their reads and writes",
     mixed: true,
     justStarted: 0.5,
     fromTheStart: true,
@@ -25,7 +25,7 @@ export const MEMBERSHIP = {
     ...SMALL,
     ...PATIENT,
     retryDelayMs: [20, 120],
-    what: "servers that lose data while the first clients stamp them",
+    what: "servers that lose data while the first clients set them up",
     justStarted: 0.3,
     fromTheStart: true,
     durationMs: 240,
@@ -84,7 +84,7 @@ export const MEMBERSHIP = {
   },
   "changing-servers": {
     ...UNFINISHED,
-    what: "clients with different lists, while operators change the servers and are interrupted",
+    what: "clients with different memberships, while operators change the servers and are interrupted",
     n: 5,
     keys: 1,
     clients: 3,

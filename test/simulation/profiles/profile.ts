@@ -66,9 +66,11 @@ export interface Profile {
    * {@link Profile.fromTheStart}.
    */
   readonly setUp?: number;
-  /** The fraction of worlds whose servers have just started, so that their first stamp has a quarantine. */
+  /**
+   * The fraction of worlds whose servers have just started, so that their first membership has a quarantine.
+   */
   readonly justStarted?: number;
-  /** The servers are blank, and faults begin while the first clients stamp them. */
+  /** The servers are blank, and faults begin while the first clients set them up. */
   readonly fromTheStart?: boolean;
   /** The fraction of leases that are used to the last moment of their validity. Default 0.1. */
   readonly usedUp?: number;
@@ -137,7 +139,7 @@ export interface Profile {
    */
   readonly oneQueue?: boolean;
   /**
-   * All backends keep their data in a restart. A client that lists only one of them then counts late votes.
+   * All backends keep their data in a restart. A client that has only one of them then counts late votes.
    */
   readonly durable?: boolean;
   /** Nothing goes wrong that could cost a waiter its turn, so that turns are judged. */
@@ -151,8 +153,8 @@ export interface Profile {
   /** Workers lock several keys at once, and some of them again inside of their jobs. */
   readonly several?: boolean;
   /**
-   * The lists of clients and operators, as backend indexes. The servers are stamped for the first client's
-   * list, and operators change that.
+   * The memberships of clients and operators, as backend indexes. The servers are set up for the first
+   * client's membership, and operators change that.
    */
   readonly memberships?: readonly (readonly number[])[];
   /** Clients use this kind of lock, and do nothing else. */

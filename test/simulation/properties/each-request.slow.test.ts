@@ -111,7 +111,7 @@ const LONG_OPERATIONS = {
   "the first lock on new servers": { setUp: 0, steps: [{ call: "acquire", keys: a.keys, workMs: 100 }] },
   bootstrap: { setUp: 0, steps: [{ call: "bootstrap" }, { call: "acquire", keys: a.keys, afterMs: 200 }] },
   changeServers: { setUp: 1, steps: [{ call: "changeServers", host: 3 }, rival] },
-  "a wrong list": {
+  "a wrong membership": {
     steps: [
       { call: "withLock", keys: a.keys, workMs: 1_000, faults: [onBareMajority] },
       { ...rival, wrongMembership: { keeps: 1, adds: 2 } },

@@ -133,8 +133,8 @@ export const PROPERTIES = {
     ];
   },
 
-  /** A host with another list never gets a lock. Unless a fault is in its way, it is told why. */
-  "a wrong list is refused"({ calls, holds, faults }) {
+  /** A host with another membership never gets a lock. Unless a fault is in its way, it is told why. */
+  "a wrong membership is refused"({ calls, holds, faults }) {
     const untold = calls.filter(
       ({ step, outcome }) =>
         step.wrongMembership !== undefined && faults.length === 0 && outcome !== "DEPLOYMENT_MISMATCH",

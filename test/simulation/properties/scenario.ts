@@ -6,7 +6,7 @@ import { DEFAULTS } from "../../../src/core/options/limits.js";
 
 export interface Scenario {
   readonly servers: readonly ServerPlan[];
-  /** The servers are stamped for a list of the first so many. Default: all. With 0, they are blank. */
+  /** The servers are set up for a membership of the first so many. Default: all. With 0, they are blank. */
   readonly setUp?: number | undefined;
   readonly steps: readonly Step[];
   /** Decides the hosts' clocks and each message's delay. Default 0. */
@@ -28,13 +28,16 @@ export interface ServerPlan {
 /** One host makes one call, `afterMs` after the previous step began. */
 export type Step = Call & {
   readonly host?: number | undefined;
-  /** The call is made on a host of its own, which has this list. */
+  /** The call is made on a host of its own, which has this membership. */
   readonly wrongMembership?: WrongMembership | undefined;
   readonly afterMs?: number | undefined;
   readonly faults?: readonly TimedFault[] | undefined;
 };
 
-/** The first `keeps` servers, and `adds` new ones. If that is the right list, its `maxValidityMs` differs. */
+/**
+ * The first `keeps` servers, and `adds` new ones. If that is the right membership, its `maxValidityMs`
+ * differs.
+ */
 export interface WrongMembership {
   readonly keeps: number;
   readonly adds: number;

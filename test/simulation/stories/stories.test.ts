@@ -28,7 +28,7 @@ const VOTES: Readonly<Record<VoteReport["vote"], string>> = {
   held: "no",
   denied: "no",
   quarantined: "may not vote",
-  blank: "has no stamp",
+  blank: "has no membership",
   fault: "no answer",
   "no-answer": "no answer yet",
   "not-awaited": "not awaited",
@@ -118,7 +118,7 @@ function createWorld(fanOut: "all" | undefined): (commands: readonly string[]) =
     crashes: async ({ process }) => process.crash(),
   };
 
-  /** Prints what each server stores: the holder of a key, its counter, or the list in its stamp. */
+  /** Prints what each server stores: the holder of a key, its counter, or its membership. */
   async function show(what: string, key = what): Promise<void> {
     const states = servers.map(async ({ name, store }) => {
       const session = openSession(store, { ...ANY_DEPLOYMENT, maxValidityMs: 30_000 });

@@ -26,7 +26,7 @@ export function unknownServer(): ServerState {
   };
 }
 
-/** True if the server has our stamp, and is neither quarantined nor a duplicate. */
+/** True if the server has our membership, and is neither quarantined nor a duplicate. */
 export function isEntitledToVote(server: Readonly<ServerState>): boolean {
   const { identity, otherMembership, duplicateOf, quarantine } = server;
   return (

@@ -116,7 +116,7 @@ export class HeldLeases {
     // Any of these steps may warn, and a listener may then close the locker.
     lease.renewal.start(options.keepAlive ? grant.ttlMs : 0);
     context.hooks?.onLease();
-    // The stamp may have been seen since the attempt was won.
+    // A rival membership may have been seen since the attempt was won.
     this.#revokeOnRivalMembership();
 
     return lease;

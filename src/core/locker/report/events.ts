@@ -81,7 +81,10 @@ export interface LockerEvents {
 export interface Reports extends LockerEvents {
   /** A backend's reply counts as a vote again, after a fault or a quarantine that was reported. */
   readonly backendVoting: { readonly backend: string };
-  /** This locker has stamped a blank backend. */
+  /**
+   * This locker has set up a blank backend. The name is a public log value, in which "stamped" means "set
+   * up".
+   */
   readonly backendStamped: { readonly backend: string };
   /** An operator has force-released a lock. */
   readonly forceReleased: {

@@ -1,4 +1,6 @@
-/** Reports when a backend is quarantined, when it votes again, and when another stamp stops the client. */
+/**
+ * Reports when a backend is quarantined, when it votes again, and when another membership stops the client.
+ */
 import type { BackendError } from "../../errors/errors.js";
 import { LEAVE_CACHE } from "../../errors/remedies.js";
 import { isAfterEviction } from "../../protocol/metadata-format.js";

@@ -10,7 +10,7 @@ import type { BackendError, BackendErrorCode } from "../../errors/errors.js";
  * - "unreachable": it doesn't respond.
  * - "refused": it responds, but rejects these options, this user, or all writes.
  * - "quarantined": it may have lost locks, and doesn't vote yet.
- * - "blank": it has no stamp, because it is new or has lost its data.
+ * - "blank": it has no membership, because it is new or has lost its data.
  */
 export type BackendClass = "voting" | "quarantined" | "blank" | "refused" | "unreachable" | "duplicate";
 

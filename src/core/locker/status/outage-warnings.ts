@@ -18,7 +18,7 @@ export function warnOfOutages(context: LockerContext): void {
   };
   reporter.on("atRisk", () => warnIfQuorumLost(context));
   reporter.on("backendError", ({ backend, error }) => {
-    // Another stamp stops the client, which has a warning or an error of its own.
+    // Another membership stops the client, which has a warning or an error of its own.
     if (error.code === "BACKEND_METADATA_MISMATCH") return;
     // A server that is full may then crash, or the other way round, and each needs its own warning.
     const cause = needsOperator(error.code) ? error.code : "";

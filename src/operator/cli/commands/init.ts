@@ -1,5 +1,5 @@
 /**
- * `quorum-lock init`: stamps new servers without a quarantine, or with `--force`, without the missing ones.
+ * `quorum-lock init`: sets up new servers without a quarantine, or with `--force`, without the missing ones.
  */
 import type { BootstrapReport } from "../../../core/admin/bootstrap.js";
 import { ASSUME_NEW, ONLY_IF_NEW } from "../../../core/errors/remedies.js";

@@ -2,8 +2,8 @@ import type { ResolvedOptions } from "../../../core/options/locker.js";
 import { defaultIdOf } from "../../../core/options/membership.js";
 
 /**
- * What clients need once a command has stamped its own list. An operator's addresses may be forwarded ports,
- * which no client has. A lone server accepts any address, so it needs no line.
+ * What clients need once a command has set up the servers with its own membership. An operator's addresses
+ * may be forwarded ports, which no client has. A lone server accepts any address, so it needs no line.
  */
 export function storedAddressLines({ backends, deployment }: ResolvedOptions): readonly string[] {
   const { id } = deployment.list;

@@ -58,7 +58,7 @@ for (const profile of PROFILES) {
       });
 
       if (changesServers === false) return;
-      test.concurrent("can be changed to a list of two", async ({ after }) => {
+      test.concurrent("can be changed to a membership of two", async ({ after }) => {
         const urls = [(await start(after)).url, (await start(after)).url];
         const lockerOn = (list: readonly string[]) =>
           openLocker({ env: { ...QUICK, QUORUM_LOCK_BACKENDS: list.join() } });

@@ -54,14 +54,19 @@ await describeWithServer("mongodb-8", "the database in a MongoDB URL", () => {
     expect(await report(await at(path))).toBe("skipped");
   });
 
-  test.for(["", "admin"])("refuses nobody if it was %j, even after a new stamp", async (path, { at }) => {
-    await report(await at(path));
-    const shop = await at("shop");
-    await shop.admin.quarantine("mongo");
-    await expect((await at("shop_staging")).admin.bootstrap()).resolves.toMatchObject({ outcome: "in-use" });
-  });
+  test.for(["", "admin"])(
+    "refuses nobody if it was %j, even after a new membership",
+    async (path, { at }) => {
+      await report(await at(path));
+      const shop = await at("shop");
+      await shop.admin.quarantine("mongo");
+      await expect((await at("shop_staging")).admin.bootstrap()).resolves.toMatchObject({
+        outcome: "in-use",
+      });
+    },
+  );
 
-  test("outlasts a new stamp from a client that records none", async ({ at }) => {
+  test("outlasts a new membership from a client that records none", async ({ at }) => {
     await report(await at("shop"));
     const operator = await at("");
     await operator.admin.quarantine("mongo");

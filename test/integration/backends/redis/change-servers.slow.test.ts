@@ -1,4 +1,6 @@
-/** A change of the list on servers that write snapshots. No restart may bring back a previous stamp. */
+/**
+ * A change of membership on servers that write snapshots. No restart may bring back a previous membership.
+ */
 import { describe, expect } from "vitest";
 import { parseMetadata } from "../../../../src/core/protocol/metadata-format.js";
 import type { StoredMembership } from "../../../../src/core/protocol/membership.js";
@@ -23,7 +25,11 @@ await describeWithServers(
   ["redis-7", "redis-6", "redis-8", "valkey-8"],
   "changeServers() with snapshots",
   (server) => {
-    test("has each server save its stamp, also one that was removed", async ({ servers, client, locker }) => {
+    test("has each server save its membership, also one that was removed", async ({
+      servers,
+      client,
+      locker,
+    }) => {
       const three = await servers(3, { server, args: SNAPSHOTS });
       await locker({ ...QUICK, backends: backendsOn(three.slice(0, 1), client) }).withLock(
         "a",

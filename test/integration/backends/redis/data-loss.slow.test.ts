@@ -217,7 +217,7 @@ await describeWithServers(
       const session = await inService(first);
       const metadata = await first.cli("GET", "ql:meta");
       await eventually(
-        "the stamp is replicated",
+        "the membership is replicated",
         async () => (await second.cli("GET", "ql:meta")) === metadata,
       );
       await second.cli("REPLICAOF", "NO", "ONE");

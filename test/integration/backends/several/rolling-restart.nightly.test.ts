@@ -7,7 +7,7 @@ import { eventually, test } from "../../../support/kit.js";
 import { describeWithAllServers, describeWithServer } from "../../../support/servers/needs.js";
 import { lockerOn, MIXED, SETTINGS, startAll } from "./kit.js";
 
-/** The observer only reads, so another client must have stamped the servers. */
+/** The observer only reads, so another client must have set up the servers. */
 function untilAllVote(observer: Locker): Promise<unknown> {
   return eventually("all servers vote", async () =>
     (await observer.admin.checkHealth()).every(
@@ -37,7 +37,7 @@ for (const names of [["redis-7", "redis-7", "redis-7"], MIXED] satisfies (readon
 }
 
 await describeWithServer("redis-7", "an idle client", (name) => {
-  test.concurrent("stamps a restarted server when it reconnects", async ({ after, locker, servers }) => {
+  test.concurrent("sets up a restarted server when it reconnects", async ({ after, locker, servers }) => {
     const three = await servers(3, { server: name });
     await initServers(three, SETTINGS);
     const idle = await lockerOn(three, { after, locker });
@@ -45,7 +45,9 @@ await describeWithServer("redis-7", "an idle client", (name) => {
 
     for (const server of three) {
       await server.restart("lost");
-      await eventually("a stamp", async () => String(await server.cli("GET", "ql:meta")).includes("/ql;"));
+      await eventually("a membership", async () =>
+        String(await server.cli("GET", "ql:meta")).includes("/ql;"),
+      );
     }
   });
 });

@@ -141,7 +141,7 @@ export class Audit {
     return calls.every(({ endedAtMs = Infinity }) => endedAtMs <= sinceMs);
   }
 
-  /** In true time. A blank server starts a quarantine when it is stamped. */
+  /** In true time. A blank server starts a quarantine when it is set up. */
   async #refusesForMs(index: number, { key, ownerHash: holder }: Hold): Promise<number> {
     const session = this.#session(index);
     const [status, { lock }] = await Promise.all([session.peek(), session.inspect(key)]);

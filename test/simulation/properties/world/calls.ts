@@ -110,7 +110,7 @@ export class RunningCall {
       case "bootstrap":
         return admin.bootstrap();
       case "changeServers": {
-        // Once the old stamps are lost, only the operator knows that no old server is left out.
+        // Once the old memberships are lost, only the operator knows that no old server is left out.
         const othersAreStopped = this.#world.history.faults.some(({ fault }) => fault === "data loss");
         return admin.changeServers({ othersAreStopped, force: othersAreStopped });
       }

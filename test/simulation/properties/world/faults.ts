@@ -163,8 +163,9 @@ export class Faults {
 }
 
 /**
- * A list with a durable server looks new once all of its stamps are lost (assumption A5), and so does a wrong
- * list once those of its servers are. Every wrong list has the first server.
+ * A membership with a durable server looks new once all of its servers have lost their record of it
+ * (assumption A5), and so does a wrong membership once its servers have lost theirs. Every wrong membership
+ * has the first server.
  */
 function keepsMembership({ servers, history }: World, server: Server): boolean {
   if (history.scenario.steps.some(({ wrongMembership }) => wrongMembership !== undefined))

@@ -15,12 +15,12 @@ import type { Scenario, ServerPlan, WrongMembership } from "../scenario.js";
 /** Lockers have the default settings, and clocks are as wrong as those allow. */
 export const DRIFT_PPM = 5_000;
 const MAX_OFFSET_MS = 450;
-/** The first step comes this long after the servers were stamped. */
+/** The first step comes this long after the servers were set up. */
 export const BEGIN_MS = 600_000 + 20_000;
 /** A driver gives up on a silent connection after this time. */
 export const CONNECTION_MS = 5_000;
 
-/** A server that only a wrong list has. */
+/** A server that only a wrong membership has. */
 const ADDED: ServerPlan = { kind: "scripted" };
 
 export interface Host extends HostRecord {
@@ -62,7 +62,7 @@ export class World {
     return this.kernel.nowMs;
   }
 
-  /** The settings of a locker that lists the first `count` servers. */
+  /** The settings of a locker that has the first `count` servers. */
   deployment(count = this.servers.length): Deployment {
     const process = createSimProcess(this.kernel, "setup", { ratePpm: 0, wallOffsetMs: 0 });
     const backends = this.servers

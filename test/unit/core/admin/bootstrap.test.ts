@@ -23,7 +23,7 @@ describe("first contact with a new deployment", () => {
     );
   });
 
-  test("does not start a deployment of which one backend cannot be reached", async () => {
+  test("does not set up a membership of which one backend cannot be reached", async () => {
     const stage = createStage();
     const { locker, links } = stage.client({ waitMs: 1_000 });
     links[2]?.hang();
@@ -32,12 +32,13 @@ describe("first contact with a new deployment", () => {
     await stage.wait(locker.acquire("key"));
   });
 
-  test("sends a stamp again when it failed, so that no backend stays out for a whole quarantine", async () => {
+  test("writes the membership again if that failed, so that no backend stays out for a whole quarantine", async () => {
     const stage = createStage();
     const { locker, links } = stage.client({ waitMs: 5_000 });
     for (const link of links) link.setDelay({ toMs: [5, 5], backMs: [5, 5] });
     const acquiring = locker.acquire("key");
-    // The stamps are on their way. Before them, the attempt and the survey both wrote a blank record.
+    // The writes of the membership are on their way. Before them, the attempt and the survey both wrote a
+    // blank record.
     await stage.time.advance(52);
     expect(links.map(({ calls }) => calls.swapMetadata)).toEqual([3, 3, 3]);
     for (const link of links.slice(1)) {
@@ -193,7 +194,7 @@ test.each<[string, (locker: Locker) => Promise<unknown>]>([
   ["reads", (locker) => locker.readWriteLock("data").withRead(WAIT, done)],
   ["a write", (locker) => locker.readWriteLock("data").withWrite(WAIT, done)],
   ["a large semaphore", (locker) => locker.semaphore("s", { permits: 20 }).withPermit(WAIT, done)],
-])("a short wait for %s outlasts the stamping of new backends", async (_, call) => {
+])("a short wait for %s outlasts the setup of new backends", async (_, call) => {
   const stage = createStage();
   const { locker, links } = stage.client();
   for (const link of links) link.setDelay({ toMs: [50, 50], backMs: [50, 50] });
@@ -211,7 +212,7 @@ test("with force, leaves a server in quarantine, since the missing one may have 
   stage.memoryBackends[0]?.restart("lost");
 
   const { locker, links } = stage.client();
-  // This gives the restarted server its stamp back.
+  // This gives the restarted server its membership back.
   await stage.wait(locker.acquire("other"));
   links[2]?.kill();
   const { initialized } = await stage.wait(locker.admin.bootstrap({ force: true }));

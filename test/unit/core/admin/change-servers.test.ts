@@ -74,7 +74,7 @@ describe("a change", () => {
     await expectWaitsFor(stage, lease, stage.client({ of: ABD }));
   });
 
-  test("stamps no server until it has retired all of them", async () => {
+  test("sets up no server until it has retired all of them", async () => {
     const stage = createStage({ n: 4 });
     await startedClient(stage, { of: ABC });
     const operator = stage.client({
@@ -163,7 +163,7 @@ describe("a change", () => {
     expect(lease.remainingMs, "two holders").toBe(0);
   });
 
-  test("has each server replace its snapshot once it is retired, and once it is stamped", async () => {
+  test("has each server replace its snapshot once it is retired, and once it is set up", async () => {
     const stage = createStage({ n: 4 });
     await startedClient(stage, { of: ABC });
     const saved: (string | undefined)[] = [];
@@ -202,7 +202,7 @@ describe("a change", () => {
     },
   );
 
-  test("repairs a refusal, and outlasts the other list's lease", async () => {
+  test("repairs a refusal, and outlasts the other membership's lease", async () => {
     const stage = createStage();
     const client = await startedClient(stage);
     wipe(stage, [2]);
@@ -242,7 +242,7 @@ describe("a change", () => {
     },
   );
 
-  test("stops at a list that has stamped a server since the plan was made", async () => {
+  test("stops if a server has been set up for another membership since the plan was made", async () => {
     const stage = createStage({ n: 4 });
     await startedClient(stage, { of: ABC });
     const beforeMembershipWrite = async (
@@ -283,7 +283,7 @@ describe("a change", () => {
     },
   );
 
-  test("of a setting and of one server stamps the new address", async () => {
+  test("of a setting and of one server stores the new address", async () => {
     const stage = createStage({ n: 4 });
     await startedClient(stage, { of: ABC });
     await change(stage, stage.client({ maxValidityMs: 5_000, of: ABD }));
@@ -325,7 +325,7 @@ describe("a change", () => {
     expect(await stage.error(old.locker.acquire("other"))).toMatchObject(MISMATCH);
   });
 
-  test("advises on a stamp that was copied from another deployment, and leaves that one alone", async () => {
+  test("advises on a membership that was copied from another deployment, and leaves that one alone", async () => {
     const stage = createStage({ n: 6 });
     const production = await startedClient(stage, { of: ABC });
     const staging = await startedClient(stage, { of: DEF });
@@ -364,7 +364,7 @@ describe("a change", () => {
   });
 });
 
-describe("a change is refused, and changes no stamp,", () => {
+describe("a change is refused, and changes no membership,", () => {
   async function expectRefusal(stage: Stage, attempt: () => Promise<unknown>, error: object): Promise<void> {
     const before = await membershipsOn(stage);
     await expect(attempt()).rejects.toMatchObject(error);
@@ -386,7 +386,7 @@ describe("a change is refused, and changes no stamp,", () => {
     ["aren't given", [0, 3, 4], [], []],
     ["hang", [0, 3, 4], [1, 2], [1, 2]],
     ["hang, and no old server responds", DEF, [0, 1, 2], [0, 1, 2]],
-    ["aren't given, and no server has a stamp", DEF, [], []],
+    ["aren't given, and no server has a membership", DEF, [], []],
   ])("if a quorum of the old servers %s", async ([, of, remove, hung]) => {
     const stage = createStage({ n: 6 });
     await startedClient(stage, { of: ABC });
@@ -400,7 +400,7 @@ describe("a change is refused, and changes no stamp,", () => {
   });
 
   test.for([{ of: [3] }, { of: DEF }])(
-    "if no old server responds, although a client has stamped new ones: $of",
+    "if no old server responds, although a client has set up new ones: $of",
     async ({ of }) => {
       const stage = createStage({ n: 6 });
       await startedClient(stage, { of: ABC });
@@ -429,7 +429,7 @@ describe("a change is refused, and changes no stamp,", () => {
     ["the only server, beside two empty ones", [0], { aliases: [0] }],
     ["two of three servers", [0, 1, 2], { aliases: [1, 2] }],
     ["all servers, in a change of settings", [0, 1, 2], { aliases: ABC, maxValidityMs: 5_000 }],
-  ])("if the stored list doesn't name the address of %s, unless it may rename", async ([, of, to]) => {
+  ])("if the stored membership doesn't name the address of %s, unless it may rename", async ([, of, to]) => {
     const stage = createStage();
     await startedClient(stage, { of });
     await expectRefusal(stage, () => change(stage, stage.client(to)), {
@@ -478,7 +478,7 @@ describe("a change is refused, and changes no stamp,", () => {
     await expectRefusal(stage, () => change(stage, stage.client({ of: ABC }), { rename: true }), TOO_FEW);
   });
 
-  test("if it removes a server that has left the list already, instead of a current one", async () => {
+  test("if it removes a server that has left the membership already, instead of a current one", async () => {
     const stage = createStage({ n: 6 });
     await startedClient(stage, { of: ABC });
     const options = { remove: removed(stage, [2]) };
@@ -493,7 +493,7 @@ describe("a change is refused, and changes no stamp,", () => {
     await expectRefusal(stage, () => change(stage, operator), { option: "listId" });
   });
 
-  test("if a server can't store a stamp", async () => {
+  test("if a server can't store a membership", async () => {
     const stage = createStage();
     await startedClient(stage, { of: [0] });
     const remove = removed(stage, [0]).map((each) => ({

@@ -153,7 +153,7 @@ describe("checkHealth", () => {
   });
 
   test.each([false, true])(
-    "stamps a server that has lost its data only with startsRecovery: %s",
+    "sets up a server that has lost its data only with startsRecovery: %s",
     async (startsRecovery) => {
       const { stage } = await startedStage();
       stage.memoryBackends[0]?.restart("lost");

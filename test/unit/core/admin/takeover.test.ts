@@ -1,4 +1,4 @@
-/** `change-servers` on servers whose metadata record stores voters, as it did before stamps. */
+/** `change-servers` on servers whose metadata record stores voters, as it did in the earliest format. */
 import { expect, test } from "vitest";
 import type { ChangeServersOptions, ServerChange } from "../../../../src/core/admin/change-plan.js";
 import { ANY_DEPLOYMENT, createStage, type ClientOptions, type Stage } from "../locker/stage.js";

@@ -1,4 +1,4 @@
-/** `openLocker` fails the start of a process whose list or settings the servers refuse. */
+/** `openLocker` fails the start of a process whose membership the servers refuse. */
 import { describe, expect, test } from "vitest";
 import { rejectOtherSettings } from "../../../../src/core/api/stored-settings.js";
 import { internalsOf } from "../../../../src/core/locker/internals.js";

@@ -5,7 +5,7 @@ import { addressOf } from "../../../../src/core/store/address.js";
 import { memory } from "../../../../src/backends/memory.js";
 import { createStage } from "../locker/stage.js";
 
-test("the kind in a name doesn't change the address that a stamp stores", () => {
+test("the kind in a name doesn't change the address in a stored membership", () => {
   const address = addressOf({ server: undefined, namespace: [] });
   expect(storedAddressOf({ ...memory(), kind: "mysql", name: "mysql:b:1", address })).toBe("b:1");
 });

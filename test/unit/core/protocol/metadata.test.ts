@@ -39,7 +39,7 @@ const EXPECTED: MetadataExpectation = {
 };
 const FRESH = { id: "c0ffee", nowMs: 1_000, wallMs: 5_000_000 };
 
-/** The record of a server that has just been stamped. */
+/** The record of a server that has just been set up. */
 function justSetUp(expected: MetadataExpectation = EXPECTED, fresh = FRESH): Metadata {
   const blank = metadataOf(undefined, expected, { ...fresh, id: "0" });
   const write = { incarnation: blank.incarnation, membership: STORED, skipsQuarantine: false };
@@ -124,7 +124,7 @@ describe("a metadata record", () => {
     expect(metadataOf(made, EXPECTED, { ...FRESH, id: "other", nowMs: 9_999 })).toBe(made);
   });
 
-  test("of another origin passes its stamp on to the new record", () => {
+  test("of another origin passes its membership on to the new record", () => {
     const before = justSetUp({ ...EXPECTED, origin: "run1.hist10" });
     const made = metadataOf(before, EXPECTED, { ...FRESH, id: "beef", nowMs: 5_000 });
     expect(made).toMatchObject({
@@ -172,13 +172,13 @@ describe("a metadata record", () => {
         membership: { ...MEMBERSHIP, ...other },
       }),
     ),
-  ])("has another stamp for a client with %j, who leaves it alone even after a restart", (other) => {
+  ])("has another membership for a client with %j, who leaves it alone even after a restart", (other) => {
     const made = justSetUp();
     expect(hasOtherMembership(made, { ...EXPECTED, ...other })).toBe(true);
     expect(metadataOf(made, { ...EXPECTED, ...other, origin: "run2" }, FRESH)).toBe(made);
   });
 
-  test("has no other stamp for a client that only has other names or clocks, unless it is retired", () => {
+  test("has no other membership for a client that only has other names or clocks, unless it is retired", () => {
     const expected = {
       ...EXPECTED,
       membership: { ...MEMBERSHIP, servers: ["x", "y", "z"] },
@@ -190,7 +190,7 @@ describe("a metadata record", () => {
     );
   });
 
-  test("only accepts a stamp for its own incarnation, and then starts another", () => {
+  test("only accepts a membership for its own incarnation, and then starts another", () => {
     fc.assert(
       fc.property(records, fc.string(), fc.boolean(), (each, other, skipsQuarantine) => {
         const membershipFor = (incarnation: string) =>
@@ -213,7 +213,7 @@ describe("a metadata record", () => {
     );
   });
 
-  test("keeps its incarnation through evictions while it is blank, and its stamp blames them", () => {
+  test("keeps its incarnation through evictions while it is blank, and its membership blames them", () => {
     const evicting = (losses: number) => ({ ...EXPECTED, losses, hasEvicted: true });
     const blank = metadataOf(undefined, evicting(1), FRESH);
     expect(metadataOf(blank, evicting(2), { ...FRESH, id: "beef", nowMs: 900_000 })).toBe(blank);
@@ -330,7 +330,7 @@ describe("the time since which a server has kept its locks", () => {
     expect(ageOf(metadataOf(fromSnapshot, { ...RUNNING, origin: "run2" }, FRESH))).toBe(900_000);
   });
 
-  test("is now after an operator's stamp, and no later incarnation moves it back", () => {
+  test("is now after an operator has replaced the membership, and no later incarnation moves it back", () => {
     const current = justSetUp(RUNNING);
     const write = { incarnation: current.incarnation, membership: STORED, skipsQuarantine: false };
     const changed = metadataWithMembership(current, write, { expected: RUNNING, fresh: FRESH });

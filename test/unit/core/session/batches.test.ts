@@ -161,7 +161,7 @@ test("a locker runs 32 concurrent locks with 3 requests", async () => {
     () => ({ batches: { maxKeys: 32 } }),
     memory({ clock: time.backendClock() }),
   );
-  // The locker starts a deployment of its own.
+  // The locker sets up a membership of its own.
   backend.restart("lost");
   const system = time.process();
   const locker = createLocker({ backends: [{ ...backend, open: () => store }], system });

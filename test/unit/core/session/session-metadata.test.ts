@@ -38,7 +38,7 @@ test("a missing metadata record is replaced by a new incarnation each time", asy
   expect(await incarnation()).not.toBe(first);
 });
 
-test("a record from another origin gets a new incarnation and a quarantine, and keeps its stamp", async () => {
+test("a record from another origin gets a new incarnation and a quarantine, and keeps its membership", async () => {
   const { server, session, incarnation } = setUp();
   await session.writeMembership({
     incarnation: await incarnation(),

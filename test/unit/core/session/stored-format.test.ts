@@ -55,7 +55,7 @@ test("derives the same names and texts as ever", () => {
   expect(fencingHeaders({ key: "a b", token: 7 })).toEqual({ "Fencing-Key": "a%20b", "Fencing-Token": "7" });
 });
 
-test("derives the same lists as ever, on any host", () => {
+test("derives the same memberships as ever, on any host", () => {
   const membershipOf = (...hosts: readonly string[]) => {
     const backends = hosts.map((host, i) => ({
       ...memory({ name: `db-${i}` }),
@@ -79,7 +79,7 @@ test.each([
   ["1a2b/1/2/30000 a:1/ql;b:1/ql;c:1/ql f1;f2", { initialMembers: ["f1", "f2"], isRetired: false }],
   ["1a2b/1/2/30000 a:1/ql;b:1/ql;c:1/ql -", { initialMembers: [], isRetired: false }],
   ["1a2b/1/2/30000 a:1/ql;b:1/ql;c:1/ql retired", { initialMembers: [], isRetired: true }],
-])("reads and writes every field of a metadata record with the stamp %s", (membershipText, state) => {
+])("reads and writes every field of a metadata record with the membership %s", (membershipText, state) => {
   const text = `ql1 v.run.0.c0ffee 9000 33000 ${membershipText}`;
   const agreed = {
     id: "1a2b",

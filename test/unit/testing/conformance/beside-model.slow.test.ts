@@ -8,7 +8,7 @@ test.each([
   "lengthens the lock for a duplicate",
   "raises any grant of its owner",
   "ignores the token of an extension",
-  "stamps whatever its incarnation",
+  "stores a membership whatever its incarnation",
   "restarts unnoticed",
 ])("a backend differs from the model if it %s", async (what) => {
   const fault = FAULTS[what] ?? expect.fail("no such fault");

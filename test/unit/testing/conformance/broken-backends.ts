@@ -277,29 +277,29 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
   "lists one page": session((sound) => ({
     list: async (asked) => ({ ...(await sound.list(asked)), next: undefined }),
   })),
-  "stamps whatever its incarnation": session((sound) => ({
+  "stores a membership whatever its incarnation": session((sound) => ({
     async writeMembership(write) {
       const { identity } = await sound.readMembership({ readOnly: false });
       return sound.writeMembership({ ...write, incarnation: identity?.incarnation ?? "" });
     },
   })),
-  "starts no quarantine with a stamp": session((sound) => ({
+  "starts no quarantine with a new membership": session((sound) => ({
     writeMembership: (write) => sound.writeMembership({ ...write, skipsQuarantine: true }),
   })),
-  "quarantines a founder": session((sound) => ({
+  "quarantines an initial member": session((sound) => ({
     async writeMembership(write) {
       const skipsQuarantine = write.skipsQuarantine && write.membership.initialMembers.length === 0;
       return sound.writeMembership({ ...write, skipsQuarantine });
     },
   })),
-  "has no room for a long stamp": session((sound) => ({
+  "has no room for a long membership": session((sound) => ({
     writeMembership: ({ membership, ...write }) =>
       sound.writeMembership({
         ...write,
         membership: { ...membership, servers: membership.servers.map((each) => each.slice(0, 99)) },
       }),
   })),
-  "lets its first reader stamp it": session((sound) => ({
+  "lets its first reader set it up": session((sound) => ({
     async status() {
       if ((await sound.status()).kind === "blank") await sound.quarantine();
       return sound.status();
@@ -323,7 +323,7 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
   "has half a quarantine": settings(({ quarantineMs }) => ({ quarantineMs: quarantineMs / 2 })),
   "has a quarantine that is too long": settings(({ quarantineMs }) => ({ quarantineMs: 2 * quarantineMs })),
   "serves clients with another maxValidityMs": settings(() => ({ maxValidityMs: 60_000 })),
-  "serves clients with another list id": settings(({ list }) => ({ list: { ...list, id: "test" } })),
+  "serves clients with another membership id": settings(({ list }) => ({ list: { ...list, id: "test" } })),
   "refuses clients with another clock skew": settings((asked) => ({
     maxValidityMs: asked.maxValidityMs + asked.clockSkewMs,
   })),

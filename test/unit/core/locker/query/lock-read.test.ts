@@ -146,14 +146,14 @@ test("says when enough quarantines will have ended", async () => {
   expect(await stage.wait(locker.isLocked("k"))).toBe(false);
 });
 
-test("doesn't take a short list for a quorum", async () => {
+test("doesn't take too few backends for a quorum", async () => {
   const { stage } = await startedStage();
   expect((await stage.error(stage.client({ of: [0] }).locker.isLocked("k"))).code).toBe(
     "DEPLOYMENT_MISMATCH",
   );
 });
 
-test("doesn't go by a quorum of another deployment", async () => {
+test("doesn't go by a quorum of another membership", async () => {
   const stage = createStage();
   const { locker } = await startedClient(stage, { of: [0] });
   await startedClient(stage, { of: [1, 2] });
@@ -172,7 +172,7 @@ describe("on empty backends", () => {
     expect([await answer, writesOf(page)]).toEqual([false, 0]);
   });
 
-  test("rejects if one of them is down, since that one may know the deployment", async () => {
+  test("rejects if one of them is down, since that one may know the membership", async () => {
     const stage = createStage();
     const { locker, links } = stage.client();
     links[0]?.kill();

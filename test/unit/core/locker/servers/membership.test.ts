@@ -25,7 +25,7 @@ function tryLock(stage: Stage, { locker }: Client, key = "other"): Promise<unkno
   return stage.wait(locker.withLock(key, { waitMs: 0 }, () => "ran"));
 }
 
-/** C has restarted, and a client that only lists C has taken it. */
+/** C has restarted, and a client whose only server is C has taken it. */
 async function strayMembershipOnC(stage: Stage): Promise<void> {
   wipe(stage, [2]);
   await stage.wait(stage.client({ of: [2] }).locker.admin.bootstrap());
@@ -34,7 +34,7 @@ async function strayMembershipOnC(stage: Stage): Promise<void> {
 /** A `change-servers` was interrupted after its first write. */
 async function retireC(stage: Stage): Promise<void> {
   const session = stage.session(2);
-  const { incarnation, membership = expect.fail("it is stamped") } = (await session.status()).identity;
+  const { incarnation, membership = expect.fail("it is set up") } = (await session.status()).identity;
   await session.writeMembership({
     incarnation,
     membership: { ...membership, isRetired: true },
@@ -42,7 +42,7 @@ async function retireC(stage: Stage): Promise<void> {
   });
 }
 
-describe("a server only votes for clients with its stamp", () => {
+describe("a server only votes for clients with its membership", () => {
   test.for<[string, ClientOptions, RegExp]>([
     [
       "one server swapped",
@@ -73,7 +73,7 @@ describe("a server only votes for clients with its stamp", () => {
     expect(await membershipsOn(stage)).toEqual([OURS, OURS, OURS, "blank"]);
   });
 
-  test("and the order of the list doesn't matter", async () => {
+  test("and the order of the backends doesn't matter", async () => {
     const stage = createStage();
     await startedClient(stage);
     expect(await tryLock(stage, stage.client({ of: [2, 0, 1] }))).toBe("ran");
@@ -112,7 +112,7 @@ describe("a quarantine", () => {
     await expectWaitsFor(stage, lease, rival);
   });
 
-  test("isn't skipped by init while one server has its stamp", async () => {
+  test("isn't skipped by init while one server has its membership", async () => {
     const stage = createStage();
     const lease = await frozenHolder(stage, await startedClient(stage));
     wipe(stage, [0, 1]);
@@ -142,7 +142,7 @@ describe("a quarantine", () => {
   );
 });
 
-describe("a client that sees another stamp", () => {
+describe("a client that sees another membership", () => {
   test("locks and extends nothing, although its other servers are a quorum, and says so once", async () => {
     const stage = createStage();
     const client = await startedClient(stage);
@@ -200,7 +200,7 @@ describe("a client that sees another stamp", () => {
     await expect(tryLock(stage, client)).rejects.toMatchObject(MISMATCH);
   });
 
-  test("never takes that server back, however long a majority has its own stamp", async () => {
+  test("never takes that server back, however long a majority has its own membership", async () => {
     const stage = createStage();
     const client = await startedClient(stage);
     await strayMembershipOnC(stage);
@@ -212,7 +212,7 @@ describe("a client that sees another stamp", () => {
     expect(await membershipsOn(stage)).toEqual([OURS, OURS, "b3"]);
   });
 
-  test("stamps no blank server", async () => {
+  test("sets up no blank server", async () => {
     const stage = createStage();
     const client = await startedClient(stage);
     await strayMembershipOnC(stage);
@@ -235,7 +235,7 @@ describe("a client that sees another stamp", () => {
     await expect(tryLock(stage, client)).rejects.toMatchObject(MISMATCH);
   });
 
-  test("forgets its own stamp", async () => {
+  test("forgets its own membership", async () => {
     const stage = createStage();
     const client = await startedClient(stage);
     await strayMembershipOnC(stage);
@@ -264,7 +264,7 @@ describe("a client that sees another stamp", () => {
   });
 });
 
-describe("a client that has seen its stamp", () => {
+describe("a client that has seen its membership", () => {
   test("keeps its lease through a rolling restart", async () => {
     const stage = createStage();
     const { locker } = await startedClient(stage, { ttlMs: 10_000 });
@@ -299,12 +299,12 @@ describe("a client that has seen its stamp", () => {
     await expectWaitsFor(stage, lease, stage.client());
   });
 
-  test("doesn't stamp a later incarnation as a founder after a conflict", async () => {
+  test("doesn't set up a later incarnation as an initial member after a conflict", async () => {
     const stage = createStage({ n: 1 });
     const session = stage.session(0);
     const { incarnation } = (await session.status()).identity;
     const lease = await frozenHolder(stage, stage.client());
-    const { membership = expect.fail("it is stamped") } = (await session.status()).identity;
+    const { membership = expect.fail("it is set up") } = (await session.status()).identity;
     wipe(stage);
     expect(await session.writeMembership({ incarnation, membership, skipsQuarantine: true })).toBeUndefined();
     await expectWaitsFor(stage, lease, stage.client());
@@ -312,16 +312,19 @@ describe("a client that has seen its stamp", () => {
 });
 
 describe("a new client", () => {
-  test.for(["kill", "hang"] as const)("locks at once while a stamped majority answers: %s", async (fault) => {
-    const stage = createStage();
-    await startedClient(stage);
-    const { locker, links } = stage.client();
-    links[2]?.[fault]();
-    expect(await stage.lasting(locker.acquire("job"))).toBe(0);
-  });
+  test.for(["kill", "hang"] as const)(
+    "locks at once while a majority that is set up answers: %s",
+    async (fault) => {
+      const stage = createStage();
+      await startedClient(stage);
+      const { locker, links } = stage.client();
+      links[2]?.[fault]();
+      expect(await stage.lasting(locker.acquire("job"))).toBe(0);
+    },
+  );
 
   test.for(["kill", "hang"] as const)(
-    "with a wrong list stamps nothing while the server that would refuse it is silent: %s",
+    "with a wrong membership sets up nothing while the server that would refuse it is silent: %s",
     async (fault) => {
       const stage = createStage({ n: 5 });
       await startedClient(stage, { of: ABC });
@@ -360,7 +363,7 @@ describe("a new client", () => {
     await expectWaitsFor(stage, lease, stage.client());
   });
 
-  test("stamps no volatile server before the durable one", async () => {
+  test("sets up no volatile server before the durable one", async () => {
     const stage = createStage({ durable: [2] });
     const client = stage.client({ beforeMembershipWrite: (position) => position === 2 && loseWrite() });
     await expect(tryLock(stage, client)).rejects.toMatchObject({ code: "NO_QUORUM" });
@@ -392,7 +395,7 @@ describe("the first lock", () => {
     expect(clients.flatMap(({ events }) => events("warning"))).toEqual([]);
   });
 
-  test("needs no wait if another client has crashed after its first stamp", async () => {
+  test("needs no wait if another client has crashed after setting up one server", async () => {
     const stage = SETUPS["a durable server beside two that have just started"]();
     const crashing = stage.client({ beforeMembershipWrite: (position) => position !== 1 && loseWrite() });
     await tryLock(stage, crashing).catch(() => undefined);
@@ -400,7 +403,7 @@ describe("the first lock", () => {
     expect(await tryLock(stage, stage.client())).toBe("ran");
   });
 
-  test("waits if a founder has restarted since it was named", async () => {
+  test("waits if an initial member has restarted since it was named", async () => {
     const stage = createStage({ durable: [1] });
     const lease = await frozenHolder(stage, stage.client());
     wipe(stage, [0, 2]);

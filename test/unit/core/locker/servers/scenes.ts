@@ -1,5 +1,6 @@
 /**
- * Shared by the scenarios of stamps and of `change-servers`. Servers 0, 1, 2 and 3 are called A, B, C and D.
+ * Shared by the scenarios of the membership and of `change-servers`. Servers 0, 1, 2 and 3 are called A, B, C
+ * and D.
  */
 import { expect } from "vitest";
 import { BackendError, type Lease } from "../../../../../src/index.js";
@@ -28,7 +29,7 @@ export async function expectWaitsFor(stage: Stage, lease: Lease, rival: Client):
   await stage.wait(next.release());
 }
 
-/** A client that can't reach these positions of its list. */
+/** A client that can't reach the backends at these positions. */
 export function without(stage: Stage, positions: readonly number[], options: ClientOptions = {}): Client {
   const client = stage.client(options);
   for (const position of positions) client.links[position]?.kill();
@@ -40,7 +41,7 @@ export function loseWrite(): never {
   throw new BackendError("BACKEND_NOT_CONNECTED", { backend: "b", detail: "the write was lost" });
 }
 
-/** The list that each server is stamped for, as in "b1 b2 b3", or else "blank" or "retired". */
+/** The membership that each server stores, as in "b1 b2 b3", or else "blank" or "retired". */
 export function membershipsOn(stage: Stage): Promise<readonly string[]> {
   const membershipOn = async (_: unknown, index: number): Promise<string> => {
     const { membership } = await stage.session(index).readMembership({ readOnly: true });

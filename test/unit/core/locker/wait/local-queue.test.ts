@@ -31,7 +31,7 @@ function acquires(clients: readonly Client[]): number {
   return clients.flatMap(({ links }) => links).reduce((sum, { calls }) => sum + calls.acquire, 0);
 }
 
-/** Bootstraps the deployment, and gives every process one wake-up, so that it knows that wake-ups arrive. */
+/** Sets up the servers, and gives every process one wake-up, so that it knows that wake-ups arrive. */
 async function warmUp(stage: Stage, clients: readonly Client[]): Promise<void> {
   for (const client of clients) {
     const [first = client] = clients.filter((other) => other !== client);

@@ -178,7 +178,7 @@ test.for([50, 2_500])("a first dial doesn't count against a wait of %i ms", asyn
   expect(await acquiring).toHaveProperty("token");
 });
 
-test("nor does the stamping of new servers", async () => {
+test("nor does the setup of new servers", async () => {
   const stage = createStage();
   const { locker, links } = stage.client({ ttlMs: 10_000 });
   for (const link of links) link.setDelay({ toMs: [150, 150], backMs: [150, 150] });
