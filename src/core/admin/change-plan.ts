@@ -57,7 +57,7 @@ export interface ChangeServersOptions {
   readonly onProgress?: ((progress: ChangeProgress) => void) | undefined;
 }
 
-/** The backends and settings that a server is set up for, which the docs call its membership. */
+/** The backends and settings that a server is set up for, that is, its membership. */
 export interface ServerList {
   /** The `listId` with which a client may know these servers by other addresses. */
   readonly id: string;

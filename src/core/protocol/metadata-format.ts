@@ -13,7 +13,7 @@
  *   INITIAL_MEMBERS. Servers and initial members are separated by `;`, and `-` stands for none.
  *   INITIAL_MEMBERS is `retired` for a retired membership.
  * - In a retired membership, MEMBERSHIP_ID is `none` if the server was blank (`membership-change.ts`). It
- *   starts with `moved:` if SERVERS names the membership that has replaced this server.
+ *   starts with `moved:` if SERVERS names the servers that have replaced this one.
  * - Two marks may stand among the initial members, because every version copies those to each server that it
  *   sets up: `unvouched` (`membership.ts`), and `kept-addresses`, which an earlier `change-servers` wrote and
  *   nothing reads.

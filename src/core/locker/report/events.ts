@@ -82,8 +82,8 @@ export interface Reports extends LockerEvents {
   /** A backend's reply counts as a vote again, after a fault or a quarantine that was reported. */
   readonly backendVoting: { readonly backend: string };
   /**
-   * This locker has set up a blank backend. The name is a public log value, in which "stamped" means "set
-   * up".
+   * This locker has set up a blank backend. The name keeps the word "stamped" for that, because it is a
+   * public value in the log.
    */
   readonly backendStamped: { readonly backend: string };
   /** An operator has force-released a lock. */
