@@ -90,7 +90,8 @@ export function formatMetadata(metadata: Metadata): string {
   const { incarnation, quarantinedUntil, quarantineMs, membership, intactSinceMs, newerFields } = metadata;
   // Rounded up, since a quarantine may be longer but never shorter.
   const quarantine = `${Math.ceil(quarantinedUntil)} ${Math.floor(quarantineMs)}`;
-  const known = `${FORMAT} ${incarnation} ${quarantine} ${membership === undefined ? BLANK : formatMembership(membership)}`;
+  const membershipText = membership === undefined ? BLANK : formatMembership(membership);
+  const known = `${FORMAT} ${incarnation} ${quarantine} ${membershipText}`;
   const name = incarnation.slice(-INTACT_NAME_LENGTH);
   const intact = intactSinceMs === undefined ? undefined : `intact=${name}/${Math.ceil(intactSinceMs)}`;
   return [known, intact, newerFields].filter((part) => part !== undefined).join(" ");
@@ -106,7 +107,8 @@ function formatMembership({
   isRetired,
 }: StoredMembership): string {
   const join = (items: readonly string[]): string => items.join(LIST_SEPARATOR) || NOTHING;
-  return `${id}/${durable}/${quorum}/${maxValidityMs} ${join(servers)} ${isRetired ? RETIRED : join(initialMembers)}`;
+  const settings = `${id}/${durable}/${quorum}/${maxValidityMs}`;
+  return `${settings} ${join(servers)} ${isRetired ? RETIRED : join(initialMembers)}`;
 }
 
 /** Returns undefined if the text isn't a metadata record in this format, or in the earlier one. */
