@@ -184,8 +184,8 @@ async function restarted(
 }
 
 /**
- * A backend may lose its data only while another one has its stamp, or they would all look new. The pause
- * before it may be shorter than a quarantine: without a quorum nobody holds a lock.
+ * A backend may lose its data only while another one has its membership, or they would all look new. The
+ * pause before it may be shorter than a quarantine: without a quorum nobody holds a lock.
  */
 async function emptied(
   stage: Stage,
@@ -193,8 +193,8 @@ async function emptied(
   times: { readonly downMs: number; readonly settleMs: number },
 ): Promise<number> {
   const others = stage.seats.filter((seat) => !seats.includes(seat));
-  const stamped = await Promise.all(others.map((seat) => seat.isStamped()));
-  if (!stamped.some(Boolean)) {
+  const setUp = await Promise.all(others.map((seat) => seat.isSetUp()));
+  if (!setUp.some(Boolean)) {
     await sleep(100);
     return 0;
   }

@@ -33,8 +33,8 @@ export interface Seat {
   readonly index: number;
   readonly kind: Kind;
   readonly server: ChaosServer;
-  /** Whether it has a stamp, and is not retired. False when it does not answer. */
-  isStamped(): Promise<boolean>;
+  /** Whether it has a membership, and is not retired. False when it does not answer. */
+  isSetUp(): Promise<boolean>;
   votes(): Promise<boolean>;
 }
 
@@ -65,7 +65,7 @@ const USUAL = { ttlMs: { min: 400, max: MAX_VALIDITY_MS }, holdMs: 35 };
 const LONG = { ttlMs: { min: MAX_VALIDITY_MS, max: MAX_VALIDITY_MS }, holdMs: 1_500 };
 const IDLE_MS = 30;
 const WAIT_MS = 5_000;
-/** For phases that change the list. */
+/** For phases that change the membership. */
 export const MOVING = {
   ttlMs: { min: 1_500, max: 3_000 },
   holdMs: 100,
@@ -171,8 +171,8 @@ async function seatsOf(
       index,
       kind: plan.kinds[index] as Kind,
       server,
-      isStamped: async () =>
-        (await ask((each) => each.readStamp({ readOnly: true })))?.stamp?.isRetired === false,
+      isSetUp: async () =>
+        (await ask((each) => each.readMembership({ readOnly: true })))?.membership?.isRetired === false,
       votes: async () => (await ask((each) => each.peek()))?.kind === "in-service",
     };
   });

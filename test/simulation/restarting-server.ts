@@ -1,10 +1,11 @@
 /**
  * Makes the simulated server behave like Redis, for `restart-world.ts`: it has just started, counts its
- * evictions, and keeps one snapshot. An incident can also watch its stamps, and forge its metadata record.
+ * evictions, and keeps one snapshot. An incident can also watch the memberships that are written to it, and
+ * forge its metadata record.
  */
 import { BackendError } from "../../src/core/errors/errors.js";
 import { parseMetadata } from "../../src/core/protocol/metadata-format.js";
-import type { Stamp } from "../../src/core/protocol/stamp.js";
+import type { StoredMembership } from "../../src/core/protocol/membership.js";
 import type { Backend } from "../../src/core/store/backend.js";
 import type { Records, Store } from "../../src/core/store/store.js";
 import type { VirtualTime } from "../../src/testing/index.js";
@@ -13,9 +14,9 @@ import { createVirtualServer, type VirtualServer } from "./virtual-server.js";
 
 export class RestartingServer {
   readonly backend: Backend;
-  /** Writes of a stamp fail. */
-  losesStamps = false;
-  onStamp: (stamp: Stamp) => void = () => undefined;
+  /** Writes of a membership fail. */
+  losesMembershipWrites = false;
+  onMembershipWrite: (membership: StoredMembership) => void = () => undefined;
   readonly #server: VirtualServer;
   /** Bypasses the network. */
   readonly #direct: Store<unknown>;
@@ -89,7 +90,7 @@ export class RestartingServer {
     await this.#direct.swapMetadata(text, metadata?.version, origin);
   }
 
-  /** Replaces the metadata record with one of the format before stamps. `voters` is that field's text. */
+  /** Replaces the metadata record with one of the earliest format. `voters` is that field's text. */
   async storeVoters(voters: string): Promise<void> {
     const { metadata, origin } = await this.#direct.read([], { mayLockForMs: undefined });
     const { incarnation } = parseMetadata(metadata?.value ?? "") ?? {};
@@ -116,15 +117,15 @@ export class RestartingServer {
       wakeUps: undefined,
       read: (...args) => store.read(...args).then(completed),
       swapMetadata: async (text, ...rest) => {
-        const stamp = parseMetadata(text)?.stamp;
-        if (stamp !== undefined && this.losesStamps)
+        const membership = parseMetadata(text)?.membership;
+        if (membership !== undefined && this.losesMembershipWrites)
           throw new BackendError("BACKEND_REFUSED", {
             backend: this.backend.name,
             detail: "the write was lost",
           });
 
         const outcome = await store.swapMetadata(text, ...rest);
-        if (stamp !== undefined && outcome === "written") this.onStamp(stamp);
+        if (membership !== undefined && outcome === "written") this.onMembershipWrite(membership);
         return outcome;
       },
     };

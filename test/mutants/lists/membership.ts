@@ -1,15 +1,15 @@
-/** Bugs in the rules about restarts, failovers, stamps and changes of the server list. */
+/** Bugs in the rules about restarts, failovers, the membership and changes of servers. */
 import type { Incident } from "../../simulation/restart-world.js";
 import { byProperty, bySimulation, byTest, edit, type Bug, type Catcher } from "../bug.js";
 
-const STAMP = "src/core/protocol/stamp";
+const MEMBERSHIP = "src/core/protocol/membership";
 const METADATA = "src/core/protocol/metadata";
 const SERVERS = "src/core/locker/servers/servers";
 const EXTEND = "src/core/locker/vote/extend";
 const SURVEY = "src/core/locker/servers/survey";
 const CHANGE_SERVERS = "src/core/admin/change-servers";
-const LIST_CHANGE = "src/core/protocol/list-change";
-const LIST = "src/core/options/list";
+const MEMBERSHIP_CHANGE = "src/core/protocol/membership-change";
+const MEMBERSHIP_OPTIONS = "src/core/options/membership";
 const SESSION_METADATA = "src/core/session/session-metadata";
 
 const TWO_HOLDERS = "the lock has two holders";
@@ -26,7 +26,7 @@ function byIncident(incident: Incident, harm: string): Catcher {
 export const MEMBERSHIP_BUGS: readonly Bug[] = [
   {
     name: "servers that have just restarted count as new",
-    edits: [edit(STAMP, "isInit || durable.length > 0", "true")],
+    edits: [edit(MEMBERSHIP, "isInit || durable.length > 0", "true")],
     caughtBy: bySimulation("empty-restarts", ["exclusion"]),
   },
   {
@@ -61,46 +61,46 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
     caughtBy: bySimulation("ordinary-faults", ["liveness"], { worlds: 50, isAlone: true }),
   },
   {
-    name: "a stamp applies to any incarnation",
+    name: "a membership is written to any incarnation",
     edits: [edit(METADATA, "current.incarnation !== incarnation", "false")],
     caughtBy: bySimulation("setup-behind-proxies", ["exclusion"], { worlds: 5_000 }),
   },
   {
-    name: "a backend with another stamp votes",
-    edits: [edit(METADATA, "stamp.isRetired || !isSameList(stamp, list) ||", "")],
+    name: "a backend with another membership votes",
+    edits: [edit(METADATA, "stored.isRetired || !isSameMembership(stored, membership) ||", "")],
     caughtBy: bySimulation("changing-servers", ["exclusion"]),
   },
   {
-    name: "without the rule that a server only votes for clients with its stamp",
-    edits: [edit(METADATA, "stamp.isRetired || !isSameList(stamp, list) ||", "")],
+    name: "without the rule that a server only votes for clients with its membership",
+    edits: [edit(METADATA, "stored.isRetired || !isSameMembership(stored, membership) ||", "")],
     caughtBy: byIncident(
       "clients have a subset, a superset, other servers or another maxValidityMs",
       TWO_HOLDERS,
     ),
   },
   {
-    name: "without the rule that a new stamp starts a quarantine",
-    edits: [edit(STAMP, "naming !== undefined", "true")],
+    name: "without the rule that a new membership starts a quarantine",
+    edits: [edit(MEMBERSHIP, "naming !== undefined", "true")],
     caughtBy: byIncident("a majority loses its data under a frozen or partitioned holder", TWO_HOLDERS),
   },
   {
-    name: "without the rule that init skips no quarantine on a list that is in use",
-    edits: [edit(STAMP, "naming !== undefined", "naming !== undefined || isInit")],
+    name: "without the rule that init skips no quarantine on a membership that is in use",
+    edits: [edit(MEMBERSHIP, "naming !== undefined", "naming !== undefined || isInit")],
     caughtBy: byIncident("a hook runs init after a majority has restarted", TWO_HOLDERS),
   },
   {
-    name: "without the rule that a client that sees another stamp stops locking",
-    edits: [edit(SERVERS, "if (otherStamp !== undefined) return", "if (false) return")],
+    name: "without the rule that a client that sees another membership stops locking",
+    edits: [edit(SERVERS, "if (otherMembership !== undefined) return", "if (false) return")],
     caughtBy: byIncident(
-      "a wrong list takes a restarted server, until an operator repairs it",
+      "a wrong membership takes a restarted server, until an operator repairs it",
       "instead of DEPLOYMENT_MISMATCH",
     ),
   },
   {
-    name: "without the rule that a client that sees another stamp stops extending",
+    name: "without the rule that a client that sees another membership stops extending",
     edits: [
-      edit(EXTEND, "if (servers.seesOtherStamp)", "if (false)"),
-      edit(EXTEND, "servers.seesOtherStamp ?", "false ?"),
+      edit(EXTEND, "if (servers.seesOtherMembership)", "if (false)"),
+      edit(EXTEND, "servers.seesOtherMembership ?", "false ?"),
     ],
     caughtBy: byIncident(
       "a change retires only one server, under a holder",
@@ -108,73 +108,73 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
     ),
   },
   {
-    name: "without the rule that a client that sees another list's stamp ends its leases",
-    edits: [edit(SERVERS, "this.#onRivalStamp?.();", ";")],
+    name: "without the rule that a client that sees another membership ends its leases",
+    edits: [edit(SERVERS, "this.#onRivalMembership?.();", ";")],
     caughtBy: byIncident(
-      "a wrong list takes a restarted server and its lock, and the right list learns of it late",
+      "a wrong membership takes a restarted server and its lock, and the right clients learn of it late",
       TWO_HOLDERS,
     ),
   },
   {
-    name: "without the rule that a client that sees another stamp stops stamping",
+    name: "without the rule that a client that sees another membership stops setting up servers",
     edits: [
-      edit(STAMP, 'seen.some(({ kind }) => kind === "other")', "false"),
+      edit(MEMBERSHIP, 'seen.some(({ kind }) => kind === "other")', "false"),
       edit(SURVEY, "if (client.problem() !== undefined) return;", ""),
-      edit(SURVEY, "|| round.answers.some(isOtherStamp)", ""),
+      edit(SURVEY, "|| round.answers.some(isOtherMembership)", ""),
       edit(SERVERS, "this.remembered = undefined;", ""),
     ],
     caughtBy: byIncident("a server restarts under a client that a change has left behind", REFUSED),
   },
   {
-    name: "without the rule that a stamp is only written to the incarnation that was read",
+    name: "without the rule that a membership is only written to the incarnation that was read",
     edits: [edit(METADATA, "current.incarnation !== incarnation", "false")],
-    caughtBy: byIncident("a first stamp is delayed until its server has lost a lock", TWO_HOLDERS),
+    caughtBy: byIncident("a first membership is delayed until its server has lost a lock", TWO_HOLDERS),
   },
   {
-    name: "without the rule that a client remembers its stamp",
-    edits: [edit(STAMP, ".concat(remembered ?? [])", "")],
+    name: "without the rule that a client remembers its membership",
+    edits: [edit(MEMBERSHIP, ".concat(remembered ?? [])", "")],
     caughtBy: byIncident(
       "two servers restart under a running client, while the third stays down",
       "NoQuorumError",
     ),
   },
   {
-    name: "without the rule that the first stamp needs all servers to be blank",
-    edits: [edit(STAMP, "blank.length < seen.length", "blank.length < list.quorum")],
+    name: "without the rule that the first membership needs all servers to be blank",
+    edits: [edit(MEMBERSHIP, "blank.length < seen.length", "blank.length < membership.quorum")],
     caughtBy: byIncident(
-      "a wrong list starts while the one server that would refuse it is silent",
+      "a wrong membership starts while the one server that would refuse it is silent",
       TWO_HOLDERS,
     ),
   },
   {
-    name: "without the rule that the first stamp needs two reads",
-    edits: [edit(STAMP, "!blank.every(isUnchanged)", "false")],
+    name: "without the rule that the first membership needs two reads",
+    edits: [edit(MEMBERSHIP, "!blank.every(isUnchanged)", "false")],
     caughtBy: byIncident(
       "a slow first client reads one server before a lock is lost, and the others afterwards",
       TWO_HOLDERS,
     ),
   },
   {
-    name: "without the rule that the durable servers are stamped first",
-    edits: [edit(STAMP, "(durable.length > 0 ? durable : blank)", "blank")],
-    caughtBy: byIncident("the durable server misses its stamp, and the others restart", TWO_HOLDERS),
+    name: "without the rule that the durable servers are set up first",
+    edits: [edit(MEMBERSHIP, "(durable.length > 0 ? durable : blank)", "blank")],
+    caughtBy: byIncident("the durable server misses its membership, and the others restart", TWO_HOLDERS),
   },
   {
-    name: "without the rule that founders skip the quarantine",
-    edits: [edit(STAMP, "stampOf(list, founders)", "stampOf(list)")],
+    name: "without the rule that initial members skip the quarantine",
+    edits: [edit(MEMBERSHIP, "toStored(membership, initialMembers)", "toStored(membership)")],
     caughtBy: byIncident(
-      "the first client dies after it has stamped the durable server",
+      "the first client dies after it has set up the durable server",
       "locking paused for too long",
     ),
   },
   {
-    name: "without the rule that only founders skip the quarantine",
-    edits: [edit(STAMP, "founders.includes(incarnation)", "founders.length > 0")],
+    name: "without the rule that only initial members skip the quarantine",
+    edits: [edit(MEMBERSHIP, "initialMembers.includes(incarnation)", "initialMembers.length > 0")],
     caughtBy: byIncident("a majority loses its data under a frozen or partitioned holder", TWO_HOLDERS),
   },
   {
-    name: "without the rule that servers that have all just restarted are no founders",
-    edits: [edit(STAMP, "isInit || durable.length > 0", "true")],
+    name: "without the rule that servers that have all just restarted aren't initial members",
+    edits: [edit(MEMBERSHIP, "isInit || durable.length > 0", "true")],
     caughtBy: byIncident("all servers restart under a frozen or partitioned holder", TWO_HOLDERS),
   },
   {
@@ -188,12 +188,14 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
   },
   {
     name: "without the rule that a change retires so many servers that the rest is no quorum",
-    edits: [edit(LIST_CHANGE, "old.servers.length - reached.length < old.quorum", "reached.length > 0")],
-    caughtBy: byIncident("a change leaves out a quorum of the old list", TWO_HOLDERS),
+    edits: [
+      edit(MEMBERSHIP_CHANGE, "old.servers.length - reached.length < old.quorum", "reached.length > 0"),
+    ],
+    caughtBy: byIncident("a change leaves out a quorum of the old membership", TWO_HOLDERS),
   },
   {
     name: "without the rule that only the stored voters count for a takeover",
-    edits: [edit(LIST_CHANGE, "&& !isStoredVoters(old)", "")],
+    edits: [edit(MEMBERSHIP_CHANGE, "&& !isStoredVoters(old)", "")],
     caughtBy: byIncident(
       "a takeover only reaches a server that was removed from the stored voters",
       TWO_HOLDERS,
@@ -207,26 +209,29 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
     caughtBy: byIncident("a takeover meets an interrupted change of the stored voters", TWO_HOLDERS),
   },
   {
-    name: "without the rule that a change stamps a server that has become blank",
-    edits: [edit(CHANGE_SERVERS, "found.stamp === undefined || votesFor(next, found)", "false")],
-    caughtBy: byIncident("a change retires and stamps a server that keeps losing its record", "run it again"),
+    name: "without the rule that a change sets up a server that has become blank",
+    edits: [edit(CHANGE_SERVERS, "found.membership === undefined || votesFor(next, found)", "false")],
+    caughtBy: byIncident(
+      "a change retires and sets up a server that keeps losing its record",
+      "run it again",
+    ),
   },
   {
-    name: "without the rule that a change stops if an old stamp has come back",
-    edits: [edit(CHANGE_SERVERS, "found.stamp === undefined || votesFor(next, found)", "true")],
+    name: "without the rule that a change stops if an old membership has come back",
+    edits: [edit(CHANGE_SERVERS, "found.membership === undefined || votesFor(next, found)", "true")],
     caughtBy: byIncident(
-      "a backup brings the old stamp back while a change waits for the old leases",
+      "a backup brings the old membership back while a change waits for the old leases",
       TWO_HOLDERS,
     ),
   },
   {
-    name: "without the rule that a stamp at another address only counts if its server is removed or renamed",
-    edits: [edit(LIST_CHANGE, "(isRemoved || isRenamed) &&", "")],
+    name: "without the rule that a membership at another address only counts if its server is removed or renamed",
+    edits: [edit(MEMBERSHIP_CHANGE, "(isRemoved || isRenamed) &&", "")],
     caughtBy: byIncident("a change moves to copies that nothing gives away", TWO_HOLDERS),
   },
   {
     name: "without the rule that a server that may be a copy can't be renamed",
-    edits: [edit(LIST_CHANGE, "&& !mayBeCopy", "")],
+    edits: [edit(MEMBERSHIP_CHANGE, "&& !mayBeCopy", "")],
     caughtBy: byIncident(
       "a change renames servers that were loaded from backups of the old ones",
       TWO_HOLDERS,
@@ -248,24 +253,24 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
     ),
   },
   {
-    name: "without the rule that a removed server names the list that has replaced it",
-    edits: [edit(LIST_CHANGE, "return { ...next, id,", "return { ...(server.stamp ?? next),")],
+    name: "without the rule that a removed server names the servers that have replaced it",
+    edits: [edit(MEMBERSHIP_CHANGE, "return { ...next, id,", "return { ...(server.membership ?? next),")],
     caughtBy: byIncident(
       "a change moves back to the removed servers, and forgets those that replaced them",
       TWO_HOLDERS,
     ),
   },
   {
-    name: "without the rule that a removed server doesn't count for the list that has replaced it",
-    edits: [edit(LIST_CHANGE, "if (isForwarding(old)) return false;", "")],
+    name: "without the rule that a removed server doesn't count for the membership that has replaced it",
+    edits: [edit(MEMBERSHIP_CHANGE, "if (isForwarding(old)) return false;", "")],
     caughtBy: byIncident(
       "a change moves back to the removed servers, and forgets those that replaced them",
       TWO_HOLDERS,
     ),
   },
   {
-    name: "without the rule that a copy of the only server needs a new stamp",
-    edits: [edit(LIST_CHANGE, "isOwn: hasNewList &&", "isOwn:")],
+    name: "without the rule that a copy of the only server is set up again",
+    edits: [edit(MEMBERSHIP_CHANGE, "isOwn: hasNewMembership &&", "isOwn:")],
     caughtBy: byIncident(
       "a move to a copy of the only server is interrupted once the original is retired",
       TWO_HOLDERS,
@@ -273,24 +278,24 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
   },
   {
     name: "without the rule that one lone server doesn't count for another",
-    edits: [edit(LIST_CHANGE, "old.servers.length > 1 || hasSameServers(stamp, old)", "true")],
+    edits: [edit(MEMBERSHIP_CHANGE, "old.servers.length > 1 || hasSameServers(membership, old)", "true")],
     caughtBy: byIncident(
       "a move to a copy of the only server removes another lone server instead",
       TWO_HOLDERS,
     ),
   },
   {
-    name: "without the rule that a renamed server still counts once it has its new stamp",
-    edits: [edit(LIST_CHANGE, "isRenamed && hasNewList && old.isRetired", "false")],
+    name: "without the rule that a renamed server still counts once it has its new membership",
+    edits: [edit(MEMBERSHIP_CHANGE, "isRenamed && hasNewMembership && old.isRetired", "false")],
     caughtBy: byIncident(
-      "a rename is interrupted when all servers but one have their new stamp",
+      "a rename is interrupted when all servers but one have their new membership",
       "too few of them were reached",
     ),
   },
   {
     name: "without the rule that a change reaches every new server",
-    edits: [edit(LIST_CHANGE, "!isRemoved && !hasReplied", "false")],
-    caughtBy: byIncident("a change misses a server that both lists have", REFUSED),
+    edits: [edit(MEMBERSHIP_CHANGE, "!isRemoved && !hasReplied", "false")],
+    caughtBy: byIncident("a change misses a server that both memberships have", REFUSED),
   },
   {
     name: "without the rule that a change outwaits the old leases",
@@ -300,21 +305,21 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
     caughtBy: byIncident("a change shortens maxValidityMs under a frozen or partitioned holder", TWO_HOLDERS),
   },
   {
-    name: "without the rule that a change saves the retired stamps",
+    name: "without the rule that a change saves the retired memberships",
     edits: [edit(CHANGE_SERVERS, "await saveAll(context, change, options, { areAllRetired: true });", "")],
     caughtBy: byIncident(
-      "the old servers restart from their snapshots, after a change was killed at its first new stamp",
+      "the old servers restart from their snapshots, after a change was killed at its first new membership",
       TWO_HOLDERS,
     ),
   },
   {
-    name: "without the rule that a change saves the new stamps",
+    name: "without the rule that a change saves the new memberships",
     edits: [edit(CHANGE_SERVERS, "await saveAll(context, change, options); return", "return")],
     caughtBy: byIncident("all servers restart from their snapshots after a change", REFUSED),
   },
   {
-    name: "without the rule that a change needs a stamp that names the old list",
-    edits: [edit(LIST_CHANGE, "if (isOldListUnknown(servers, lists))", "if (false)")],
+    name: "without the rule that a change needs a server that stores the old membership",
+    edits: [edit(MEMBERSHIP_CHANGE, "if (isOldMembershipUnknown(servers, memberships))", "if (false)")],
     caughtBy: byIncident("a change reaches none of the old servers", TWO_HOLDERS),
   },
   {
@@ -323,20 +328,20 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
     caughtBy: byIncident("a server is listed twice under a pinned id", TWO_HOLDERS),
   },
   {
-    name: "without the rule that the stamp of a lone server leaves out its address",
-    edits: [edit(LIST, "backends.length === 1", "false")],
+    name: "without the rule that the membership of a lone server leaves out its address",
+    edits: [edit(MEMBERSHIP_OPTIONS, "backends.length === 1", "false")],
     caughtBy: byIncident("a host reaches the only server through a tunnel", REFUSED),
   },
   {
-    name: "without the rule that founders must be intact for a whole quarantine",
+    name: "without the rule that initial members must be intact for a whole quarantine",
     edits: [edit(SURVEY, "intactMs >= deployment.quarantineMs", "intactMs >= deployment.quarantineMs / 20")],
     caughtBy: byIncident("all servers restart under a frozen or partitioned holder", TWO_HOLDERS),
   },
   {
-    name: "without the rule that founders must all be intact",
-    edits: [edit(STAMP, "all.every(({ isIntact })", "all.some(({ isIntact })")],
+    name: "without the rule that initial members must all be intact",
+    edits: [edit(MEMBERSHIP, "all.every(({ isIntact })", "all.some(({ isIntact })")],
     caughtBy: byIncident(
-      "the stamped servers restart, while the third has been blank all along",
+      "the servers that were set up restart, while the third has been blank all along",
       TWO_HOLDERS,
     ),
   },
@@ -347,12 +352,12 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
   },
   {
     name: "without the rule that listId replaces the hash of the addresses",
-    edits: [edit(LIST, "listId ?? defaultIdOf", "defaultIdOf")],
+    edits: [edit(MEMBERSHIP_OPTIONS, "listId ?? defaultIdOf", "defaultIdOf")],
     caughtBy: byIncident("a host with other names for the servers pins the id", REFUSED),
   },
   {
     name: "without the rule that a change demands a new listId",
-    edits: [edit(LIST_CHANGE, "if (sameId !== undefined)", "if (false)")],
+    edits: [edit(MEMBERSHIP_CHANGE, "if (sameId !== undefined)", "if (false)")],
     caughtBy: byIncident("a change swaps a silent server, and keeps the pinned id", TWO_HOLDERS),
   },
   {
@@ -378,7 +383,7 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
   },
   {
     name: "without the rule that only init or a durable server exempts new servers",
-    edits: [edit(STAMP, "!founders.includes(UNVOUCHED)", "true")],
+    edits: [edit(MEMBERSHIP, "!initialMembers.includes(UNVOUCHED)", "true")],
     caughtBy: byIncident("all servers restart during a hold, and pass for new by the next try", RAN_TWICE),
   },
   {
@@ -393,7 +398,7 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
     caughtBy: byIncident("all servers restart from snapshots that predate a hold", RAN_TWICE),
   },
   {
-    name: "without the rule that a server's uptime doesn't date an operator's stamp",
+    name: "without the rule that a server's uptime doesn't date a membership that an operator has written",
     edits: [
       edit(
         METADATA,
@@ -481,8 +486,8 @@ export const MEMBERSHIP_BUGS: readonly Bug[] = [
     caughtBy: BY_MAINTENANCE,
   },
   {
-    name: "a server votes for any list",
-    edits: [edit(METADATA, "!isSameList(stamp, list)", "false")],
-    caughtBy: byProperty("a wrong list is refused", "test/simulation/properties/lists.test.ts"),
+    name: "a server votes for any membership",
+    edits: [edit(METADATA, "!isSameMembership(stored, membership)", "false")],
+    caughtBy: byProperty("a wrong membership is refused", "test/simulation/properties/memberships.test.ts"),
   },
 ];

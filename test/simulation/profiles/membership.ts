@@ -1,12 +1,12 @@
 /** The first clients set up blank servers, or operators change the servers. */
-import { INSIDE, LISTS, only, PATIENT, SMALL, UNFINISHED } from "./common.js";
+import { INSIDE, MEMBERSHIPS, only, PATIENT, SMALL, UNFINISHED } from "./common.js";
 import type { Profile } from "./profile.js";
 
 export const MEMBERSHIP = {
   "setup-race": {
     ...INSIDE,
     ...SMALL,
-    what: "clients race to stamp stores of different kinds, and are slow or killed between their reads and writes",
+    what: "clients race to set up stores of different kinds, and are slow or killed between their reads and writes",
     mixed: true,
     justStarted: 0.5,
     fromTheStart: true,
@@ -25,7 +25,7 @@ export const MEMBERSHIP = {
     ...SMALL,
     ...PATIENT,
     retryDelayMs: [20, 120],
-    what: "servers that lose data while the first clients stamp them",
+    what: "servers that lose data while the first clients set them up",
     justStarted: 0.3,
     fromTheStart: true,
     durationMs: 240,
@@ -84,15 +84,15 @@ export const MEMBERSHIP = {
   },
   "changing-servers": {
     ...UNFINISHED,
-    what: "clients with different lists, while operators change the servers and are interrupted",
+    what: "clients with different memberships, while operators change the servers and are interrupted",
     n: 5,
     keys: 1,
     clients: 3,
     workers: 1,
     quorum: "majority",
-    stamped: 1,
+    setUp: 1,
     calls: false,
-    lists: LISTS,
+    memberships: MEMBERSHIPS,
     ttlMs: [60, 120],
     usedUp: 0.5,
     clockSkewMs: 4,
@@ -123,9 +123,9 @@ export const MEMBERSHIP = {
     workers: 1,
     blocks: true,
     quorum: "majority",
-    stamped: 1,
+    setUp: 1,
     kept: 1,
-    lists: LISTS,
+    memberships: MEMBERSHIPS,
     steps: [1, 1, 2],
     stepMs: 3_000,
     ttlMs: [1_500, 2_500],

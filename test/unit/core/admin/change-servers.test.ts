@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import type { ChangeServersOptions, ServerChange } from "../../../../src/core/admin/change-plan.js";
-import type { Stamp } from "../../../../src/core/protocol/stamp.js";
+import type { StoredMembership } from "../../../../src/core/protocol/membership.js";
 import type { BackendSession, Deployment } from "../../../../src/core/store/backend.js";
 import { createLocker, type Backend } from "../../../../src/index.js";
 import { faulty } from "../../../../src/testing/index.js";
@@ -21,7 +21,7 @@ import {
   loseWrite,
   MISMATCH,
   QUARANTINE_MS,
-  stampsOn,
+  membershipsOn,
   without,
 } from "../locker/servers/scenes.js";
 
@@ -74,18 +74,24 @@ describe("a change", () => {
     await expectWaitsFor(stage, lease, stage.client({ of: ABD }));
   });
 
-  test("stamps no server until it has retired all of them", async () => {
+  test("sets up no server until it has retired all of them", async () => {
     const stage = createStage({ n: 4 });
     await startedClient(stage, { of: ABC });
-    const operator = stage.client({ of: ABD, beforeStamp: (position) => position === 1 && loseWrite() });
+    const operator = stage.client({
+      of: ABD,
+      beforeMembershipWrite: (position) => position === 1 && loseWrite(),
+    });
     await expect(change(stage, operator)).rejects.toThrow(/run it again/);
-    expect(await stampsOn(stage)).toEqual(["retired", OLD, OLD, "retired"]);
+    expect(await membershipsOn(stage)).toEqual(["retired", OLD, OLD, "retired"]);
   });
 
   test("doesn't tell a client that a server which stays was removed", async () => {
     const stage = createStage({ n: 4 });
     await startedClient(stage, { of: ABC });
-    const operator = stage.client({ of: ABD, beforeStamp: (position) => position === 1 && loseWrite() });
+    const operator = stage.client({
+      of: ABD,
+      beforeMembershipWrite: (position) => position === 1 && loseWrite(),
+    });
     await expect(change(stage, operator)).rejects.toThrow(/run it again/);
 
     for (const of of [ABC, ABD]) {
@@ -101,7 +107,10 @@ describe("a change", () => {
     const lease = await frozenHolder(stage, stage.client({ of: ABC }));
     const to = { of: ABD, maxValidityMs: 5_000 };
     let writes = 0;
-    const operator = stage.client({ ...to, beforeStamp: () => writes++ === failing && loseWrite() });
+    const operator = stage.client({
+      ...to,
+      beforeMembershipWrite: () => writes++ === failing && loseWrite(),
+    });
     const remove = removed(stage, [2], [2]);
     await expect(change(stage, operator, { remove })).rejects.toThrow(/run it again/);
 
@@ -131,7 +140,7 @@ describe("a change", () => {
         },
       }));
       const to = { of: DEF, maxValidityMs: 5_000 };
-      const operator = stage.client({ ...to, beforeStamp: count });
+      const operator = stage.client({ ...to, beforeMembershipWrite: count });
       await expect(change(stage, operator, { remove: failingRemove })).rejects.toThrow(/run it again/);
 
       await change(stage, stage.client(to), { remove: removed(stage, ABC) });
@@ -154,13 +163,13 @@ describe("a change", () => {
     expect(lease.remainingMs, "two holders").toBe(0);
   });
 
-  test("has each server replace its snapshot once it is retired, and once it is stamped", async () => {
+  test("has each server replace its snapshot once it is retired, and once it is set up", async () => {
     const stage = createStage({ n: 4 });
     await startedClient(stage, { of: ABC });
     const saved: (string | undefined)[] = [];
     const first = stage.memoryBackends[0] as Backend;
     const save: Save = async (how) =>
-      how?.dryRun !== true && saved.push((await stampsOn(stage))[0]) % 2 === 0;
+      how?.dryRun !== true && saved.push((await membershipsOn(stage))[0]) % 2 === 0;
     const saving: Backend = { ...first, open: (deployment) => ({ ...first.open(deployment), save }) };
     const backends = [saving, ...removed(stage, [1, 3])];
     const { admin } = createLocker({ backends, maxValidityMs: 60_000, system: stage.time.process() });
@@ -193,7 +202,7 @@ describe("a change", () => {
     },
   );
 
-  test("repairs a refusal, and outlasts the other list's lease", async () => {
+  test("repairs a refusal, and outlasts the other membership's lease", async () => {
     const stage = createStage();
     const client = await startedClient(stage);
     wipe(stage, [2]);
@@ -226,22 +235,28 @@ describe("a change", () => {
       const stage = createStage();
       const lease = await frozenHolder(stage, stage.client());
       let writes = 0;
-      const beforeStamp = (position: number): unknown => writes++ === losing && wipe(stage, [position]);
-      await change(stage, stage.client({ maxValidityMs: 90_000, beforeStamp }));
+      const beforeMembershipWrite = (position: number): unknown =>
+        writes++ === losing && wipe(stage, [position]);
+      await change(stage, stage.client({ maxValidityMs: 90_000, beforeMembershipWrite }));
       await expectWaitsFor(stage, lease, stage.client({ maxValidityMs: 90_000 }));
     },
   );
 
-  test("stops at a list that has stamped a server since the plan was made", async () => {
+  test("stops if a server has been set up for another membership since the plan was made", async () => {
     const stage = createStage({ n: 4 });
     await startedClient(stage, { of: ABC });
-    const beforeStamp = async (position: number, { isRetired }: Stamp): Promise<void> => {
+    const beforeMembershipWrite = async (
+      position: number,
+      { isRetired }: StoredMembership,
+    ): Promise<void> => {
       if (position !== 2 || !isRetired) return;
       wipe(stage, [3]);
       await stage.client({ of: [3] }).locker.admin.bootstrap();
     };
-    await expect(change(stage, stage.client({ of: ABD, beforeStamp }))).rejects.toThrow(/run it again/);
-    expect((await stampsOn(stage))[3]).toBe("b4");
+    await expect(change(stage, stage.client({ of: ABD, beforeMembershipWrite }))).rejects.toThrow(
+      /run it again/,
+    );
+    expect((await membershipsOn(stage))[3]).toBe("b4");
   });
 
   test("of settings alone keeps long locks, and so needs no force", async () => {
@@ -268,11 +283,11 @@ describe("a change", () => {
     },
   );
 
-  test("of a setting and of one server stamps the new address", async () => {
+  test("of a setting and of one server stores the new address", async () => {
     const stage = createStage({ n: 4 });
     await startedClient(stage, { of: ABC });
     await change(stage, stage.client({ maxValidityMs: 5_000, of: ABD }));
-    expect(await stampsOn(stage)).toEqual([NEW, NEW, OLD, NEW]);
+    expect(await membershipsOn(stage)).toEqual([NEW, NEW, OLD, NEW]);
   });
 
   test.for<ClientOptions>([{}, { maxValidityMs: 5_000 }])(
@@ -310,18 +325,18 @@ describe("a change", () => {
     expect(await stage.error(old.locker.acquire("other"))).toMatchObject(MISMATCH);
   });
 
-  test("advises on a stamp that was copied from another deployment, and leaves that one alone", async () => {
+  test("advises on a membership that was copied from another deployment, and leaves that one alone", async () => {
     const stage = createStage({ n: 6 });
     const production = await startedClient(stage, { of: ABC });
     const staging = await startedClient(stage, { of: DEF });
-    const { stamp } = await stage.session(0).readStamp({ readOnly: true });
-    const { identity } = await stage.session(3).readStamp({ readOnly: true });
+    const { membership } = await stage.session(0).readMembership({ readOnly: true });
+    const { identity } = await stage.session(3).readMembership({ readOnly: true });
     const copy = {
       incarnation: identity?.incarnation as string,
-      stamp: stamp as Stamp,
+      membership: membership as StoredMembership,
       skipsQuarantine: false,
     };
-    await stage.session(3).writeStamp(copy);
+    await stage.session(3).writeMembership(copy);
 
     await expect(change(stage, staging)).rejects.toThrow(
       /servers known to b4 .*never remove them.*changing-servers\.md/,
@@ -349,11 +364,11 @@ describe("a change", () => {
   });
 });
 
-describe("a change is refused, and changes no stamp,", () => {
+describe("a change is refused, and changes no membership,", () => {
   async function expectRefusal(stage: Stage, attempt: () => Promise<unknown>, error: object): Promise<void> {
-    const before = await stampsOn(stage);
+    const before = await membershipsOn(stage);
     await expect(attempt()).rejects.toMatchObject(error);
-    expect(await stampsOn(stage)).toEqual(before);
+    expect(await membershipsOn(stage)).toEqual(before);
   }
   const TOO_FEW = { code: "INVALID_OPTION", option: "remove" };
 
@@ -371,7 +386,7 @@ describe("a change is refused, and changes no stamp,", () => {
     ["aren't given", [0, 3, 4], [], []],
     ["hang", [0, 3, 4], [1, 2], [1, 2]],
     ["hang, and no old server responds", DEF, [0, 1, 2], [0, 1, 2]],
-    ["aren't given, and no server has a stamp", DEF, [], []],
+    ["aren't given, and no server has a membership", DEF, [], []],
   ])("if a quorum of the old servers %s", async ([, of, remove, hung]) => {
     const stage = createStage({ n: 6 });
     await startedClient(stage, { of: ABC });
@@ -385,7 +400,7 @@ describe("a change is refused, and changes no stamp,", () => {
   });
 
   test.for([{ of: [3] }, { of: DEF }])(
-    "if no old server responds, although a client has stamped new ones: $of",
+    "if no old server responds, although a client has set up new ones: $of",
     async ({ of }) => {
       const stage = createStage({ n: 6 });
       await startedClient(stage, { of: ABC });
@@ -414,7 +429,7 @@ describe("a change is refused, and changes no stamp,", () => {
     ["the only server, beside two empty ones", [0], { aliases: [0] }],
     ["two of three servers", [0, 1, 2], { aliases: [1, 2] }],
     ["all servers, in a change of settings", [0, 1, 2], { aliases: ABC, maxValidityMs: 5_000 }],
-  ])("if the stored list doesn't name the address of %s, unless it may rename", async ([, of, to]) => {
+  ])("if the stored membership doesn't name the address of %s, unless it may rename", async ([, of, to]) => {
     const stage = createStage();
     await startedClient(stage, { of });
     await expectRefusal(stage, () => change(stage, stage.client(to)), {
@@ -463,7 +478,7 @@ describe("a change is refused, and changes no stamp,", () => {
     await expectRefusal(stage, () => change(stage, stage.client({ of: ABC }), { rename: true }), TOO_FEW);
   });
 
-  test("if it removes a server that has left the list already, instead of a current one", async () => {
+  test("if it removes a server that has left the membership already, instead of a current one", async () => {
     const stage = createStage({ n: 6 });
     await startedClient(stage, { of: ABC });
     const options = { remove: removed(stage, [2]) };
@@ -478,7 +493,7 @@ describe("a change is refused, and changes no stamp,", () => {
     await expectRefusal(stage, () => change(stage, operator), { option: "listId" });
   });
 
-  test("if a server can't store a stamp", async () => {
+  test("if a server can't store a membership", async () => {
     const stage = createStage();
     await startedClient(stage, { of: [0] });
     const remove = removed(stage, [0]).map((each) => ({
@@ -529,7 +544,7 @@ describe("a change is refused, and changes no stamp,", () => {
       await expectRefusal(stage, () => change(stage, operator, options), { option: "listId" });
 
       await change(stage, stage.client({ of: ABD, listId: "pinned-2" }), options);
-      expect(await stampsOn(stage)).toEqual([NEW, NEW, OLD, NEW]);
+      expect(await membershipsOn(stage)).toEqual([NEW, NEW, OLD, NEW]);
     },
   );
 

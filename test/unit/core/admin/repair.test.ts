@@ -153,12 +153,12 @@ describe("checkHealth", () => {
   });
 
   test.each([false, true])(
-    "stamps a server that has lost its data only with startsRecovery: %s",
+    "sets up a server that has lost its data only with startsRecovery: %s",
     async (startsRecovery) => {
       const { stage } = await startedStage();
       stage.memoryBackends[0]?.restart("lost");
       await stage.wait(stage.client().locker.admin.checkHealth({ startsRecovery }));
-      expect((await stage.session(0).status()).identity.stamp !== undefined).toBe(startsRecovery);
+      expect((await stage.session(0).status()).identity.membership !== undefined).toBe(startsRecovery);
     },
   );
 });
