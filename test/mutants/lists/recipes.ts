@@ -95,8 +95,14 @@ export const RECIPE_BUGS: readonly Bug[] = [
     caughtBy: byTest(MIN_HOLD_TEST, "has lost it unnoticed"),
   },
   {
-    name: "a writer's token isn't stored under its plain key",
-    edits: [edit(WRITER, "withFullTtl(call, take, plain)", "withFullTtl(call, take)")],
+    name: "a writer has the token of a slot",
+    edits: [
+      edit(
+        "src/core/recipes/read-write/read-write",
+        "token: plain.token",
+        "token: slotLeases.leases[0].token",
+      ),
+    ],
     caughtBy: byTest("test/unit/core/recipes/read-write/writer.test.ts", "tokens increase across both kinds"),
   },
   {

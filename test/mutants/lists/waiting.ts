@@ -122,7 +122,9 @@ export const WAITING_BUGS: readonly Bug[] = [
   },
   {
     name: "a call gives up shortly before the end of its wait",
-    edits: [edit(ACQUIRE, "const isWaiting = call.isWaiting;", "const isWaiting = wait.leftMs() > 1_000;")],
+    edits: [
+      edit(ACQUIRE, "const isWaiting = call.isWaiting;", "const isWaiting = call.waitLeftMs() > 1_000;"),
+    ],
     caughtBy: byProperty(
       "a call waits as long as it was asked to",
       "test/simulation/properties/locks.test.ts",

@@ -20,7 +20,7 @@ const ETCD: Traits = { durable: true, wakes: true, acquireRoundTrips: 2 };
 const MEMCACHED: Traits = { durable: false, wakes: false, acquireRoundTrips: 2 };
 const MYSQL: Traits = { durable: true, wakes: false, acquireRoundTrips: 2 };
 
-export const QUORUMS = {
+const QUORUMS = {
   "three Redis": [REDIS, REDIS, REDIS],
   "five Redis": [REDIS, REDIS, REDIS, REDIS, REDIS],
   mixed: [REDIS, ETCD, MEMCACHED],
