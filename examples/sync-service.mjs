@@ -10,7 +10,7 @@
  * So if your outside call only reads, and may be repeated, a version column is enough: increment it before
  * the call, and write only if it hasn't changed since. Add a lock if overlapping calls are costly or harmful.
  *
- *     npm install ./quorum-lock-0.4.0.tgz express@5 pino pg ioredis etcd3 memjs
+ *     npm install ./quorum-lock-0.5.0.tgz express@5 pino pg ioredis etcd3 memjs
  *     export QUORUM_LOCK_BACKENDS=redis://a,etcd://b,memcached://c
  *     export DATABASE_URL=postgres://… BILLING_URL=https://…
  *     psql "$DATABASE_URL" -f sync-service.sql -c "INSERT INTO customers VALUES (7, 'sub_7')"

@@ -25,6 +25,6 @@ body:
     id: versions
     attributes:
       label: Versions
-      placeholder: quorum-lock 0.4.0, Node 24.1, three Redis 7.2
+      placeholder: quorum-lock 0.5.0, Node 24.1, three Redis 7.2
     validations:
       required: true

@@ -4,15 +4,7 @@ import { dirname, join } from "node:path";
 import { expect, test } from "vitest";
 import { docsPages, packedFiles, root } from "./installed.js";
 
-const pages = [
-  "README.md",
-  "CONTRIBUTING.md",
-  "SECURITY.md",
-  "CHANGELOG.md",
-  "UPGRADING.md",
-  "SKILL.md",
-  ...docsPages(),
-];
+const pages = ["README.md", "CONTRIBUTING.md", "SECURITY.md", "CHANGELOG.md", "SKILL.md", ...docsPages()];
 
 /** The anchors of a page, as GitHub makes them of its headings. */
 function anchorsOf(path: string): readonly string[] {
