@@ -181,7 +181,10 @@ export const followsPlainLocks: WeakSet<Engine> = new WeakSet();
 /** The keys of the last callback that began before that. */
 const unfollowedBy = new WeakMap<Engine, readonly string[]>();
 
-/** For the callback of a plain lock or a leader. */
+/**
+ * For the callback of a plain lock or a leader. It lets a writer inside see that it would wait for its own
+ * caller ({@link isInsidePlain}). It lends nothing to a reentrant call.
+ */
 export function aroundPlain(engine: Engine, leases: readonly HeldLease[]): ScopeOptions["around"] {
   const follows = followsPlainLocks.has(engine);
   unfollowedBy.set(

@@ -27,7 +27,7 @@ export interface WaitState {
   readonly expectsWakeUp: boolean;
   /** How long the call has seen the same holder. */
   readonly holderAgeMs: number;
-  /** See `ResolvedAcquire`. */
+  /** True if its kind of call waits as a "standby"; see `options/call-kinds.ts`. */
   readonly isStandby: boolean;
 }
 

@@ -81,7 +81,10 @@ export class HeldLease {
     return this.#key;
   }
 
-  /** Every extension stores it on the backends. Only {@link raiseTokenWithRenewals} changes it. */
+  /**
+   * Every extension stores it on the backends. It never changes, unless {@link raiseTokenWithRenewals} is
+   * called. It then rises at once, and after each successful extension.
+   */
   get token(): number {
     return this.#token;
   }
@@ -141,7 +144,7 @@ export class HeldLease {
 
   /**
    * Makes each renewal store a higher token in the key's counter, as a sign of life. That is only for a lease
-   * whose token no guard ever sees.
+   * whose token no guard ever sees: the record of `quorum-lock run` (`operator/cli/run/recorded-run.ts`).
    *
    * The token rises as the clock does, by one for each microsecond. Suppose C pauses for two seconds, and then
    * grants the lock with a fence from its own clock. Steps of one would never exceed C's counter.
