@@ -7,6 +7,7 @@ import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, test } from "vitest";
+import { packedFiles } from "../../test/package/installed.js";
 import { describeWithServer } from "../../test/support/servers/needs.js";
 import type { RunningRedis } from "../../test/support/servers/redis-server.js";
 import { waitUntil } from "../../test/support/servers/wait-until.js";
@@ -196,16 +197,16 @@ const ROWS: Readonly<Record<string, Row>> = {
     return /glide/i.test(Object.keys((await import(entry)) as object).join()) ? "yes" : "no";
   },
 
+  /** Every file of the tarball, unpacked, and no dependencies. npm calls this the unpacked size. */
   "package size": async (library) => {
-    const home = library === "quorum-lock" ? `${ROOT}dist` : `${ROOT}bench/node_modules/${library}`;
-    const folders = library === "quorum-lock" ? ["bin", "lib"] : ["."];
-    const sizes = folders.flatMap((folder) =>
-      readdirSync(join(home, folder), { recursive: true, encoding: "utf8" })
-        .map((file) => statSync(join(home, folder, file)))
-        .map((found) => (found.isFile() ? found.size : 0)),
-    );
-    const size = sizes.reduce((sum, each) => sum + each, 0) / 1e6;
-    return `${size < 1 ? size.toFixed(1) : Math.round(size)} MB`;
+    const isOurs = library === "quorum-lock";
+    const home = isOurs ? ROOT : `${ROOT}bench/node_modules/${library}`;
+    const files = isOurs ? await packedFiles() : readdirSync(home, { recursive: true, encoding: "utf8" });
+    const bytes = files
+      .filter((file) => !file.startsWith("node_modules"))
+      .map((file) => statSync(join(home, file)))
+      .reduce((sum, found) => sum + (found.isFile() ? found.size : 0), 0);
+    return `${(bytes / 1e6).toFixed(1)} MB`;
   },
 };
 
