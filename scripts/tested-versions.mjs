@@ -1,3 +1,5 @@
+import { TESTED_VERSIONS } from "../dist/core/errors/private-members.js";
+
 /** What docs/backends/README.md says that we test. The tests compare it with the servers that they run. */
 export const TESTED_SERVERS = {
   redis: {
@@ -15,7 +17,7 @@ export const TESTED_SERVERS = {
     versions: ["MySQL 8.4", "MySQL 9.6", "MariaDB 10.11", "MariaDB 11.8"],
     clients: ["mysql2"],
   },
-  sqlite: { title: "SQLite", versions: [], clients: ["libsql", "better-sqlite3"] },
+  sqlite: { title: "SQLite", versions: [], clients: ["libsql"] },
   etcd: { title: "etcd", versions: ["etcd 3.4", "etcd 3.5"], clients: ["etcd3"] },
   memcached: { title: "memcached", versions: ["memcached 1.6.18", "memcached 1.6.38"], clients: ["memjs"] },
   consul: { title: "Consul", versions: ["Consul 1.7.3", "Consul 1.8.7"], clients: [] },
@@ -27,19 +29,10 @@ export const TESTED_SERVERS = {
   mongodb: { title: "MongoDB", versions: ["MongoDB 7.0", "MongoDB 8.3"], clients: ["mongodb"] },
 };
 
-/** The oldest release of each driver that is known to work. */
-export const OLDEST_CLIENTS = {
-  "better-sqlite3": "7",
-  etcd3: "1.1.2",
-  ioredis: "4.28",
-  libsql: "0.4",
-  memjs: "1.3.2",
-  mongodb: "6.4",
-  mysql2: "3.0.1",
-  "node-zookeeper-client": "1.1",
-  pg: "8.9",
-  redis: "5",
-};
+/** The oldest release of each driver that the tests run. */
+export const OLDEST_CLIENTS = Object.fromEntries(
+  Object.entries(TESTED_VERSIONS).map(([driver, range]) => [driver, range.split(" to ")[0]]),
+);
 
 export const IMITATED_SERVICES = [
   "Aurora PostgreSQL",

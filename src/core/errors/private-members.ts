@@ -4,16 +4,20 @@
  */
 import { MissingPackageError } from "./errors.js";
 
-/** As on each backend's page. The error suggests installing the last one. */
+/**
+ * The oldest and the newest release of each driver that the tests run. The error suggests installing the
+ * newest, and the table in docs/backends/README.md is generated from the oldest.
+ */
 export const TESTED_VERSIONS = {
   etcd3: "1.1.2",
-  ioredis: "5.4 and later, and 6",
+  ioredis: "5.4 to 6",
+  libsql: "0.5",
   memjs: "1.3.2",
-  mongodb: "6.13, 7",
-  mongoose: "9",
-  mysql2: "3.0 to 3.24",
+  mongodb: "6.13 to 7",
+  mysql2: "3.0.1 to 3.24",
   "node-zookeeper-client": "1.1",
   pg: "8.9 to 8.23",
+  redis: "5.12 to 6",
 } as const;
 
 export type Driver = keyof typeof TESTED_VERSIONS;

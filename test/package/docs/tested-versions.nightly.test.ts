@@ -1,7 +1,8 @@
-/** The docs must claim exactly the servers that the tests run against. */
+/** The docs must claim exactly the servers and drivers that the tests run against. */
 import { expect, test } from "vitest";
 import { isCi, resolveServer, type ServerName } from "../../../scripts/servers.mjs";
-import { TESTED_SERVERS } from "../../../scripts/tested-versions.mjs";
+import { OLDEST_CLIENTS, TESTED_SERVERS } from "../../../scripts/tested-versions.mjs";
+import { TESTED_VERSIONS } from "../../../src/core/errors/private-members.js";
 import { allStores } from "../../integration/backends/every/store.js";
 
 /** The name of each product in the docs, by the first word of its server name. */
@@ -24,6 +25,15 @@ async function versionOf(server: ServerName): Promise<string | undefined> {
   const found = await resolveServer(server);
   return "missing" in found ? undefined : `${PRODUCTS[server.replace(/-.*/, "")]} ${found.version}`;
 }
+
+test.for(Object.values(TESTED_SERVERS).flatMap(({ clients }) => clients))(
+  "the docs and the errors agree on the oldest tested %s",
+  (client) => {
+    const ranges: Readonly<Record<string, string>> = TESTED_VERSIONS;
+    const oldest: Readonly<Record<string, string>> = OLDEST_CLIENTS;
+    expect(ranges[client]?.split(" ")).toContain(oldest[client]);
+  },
+);
 
 const stores = await allStores();
 const kinds = new Set(stores.filter(({ server }) => server !== undefined).map(({ kind }) => kind));
