@@ -1,5 +1,5 @@
 import { inspect } from "node:util";
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { memory } from "../../../../../src/backends/memory.js";
 import { partsOf } from "../../../../../src/core/runtime/lease-parts.js";
 import { endOf } from "../../../../../src/guard/shared/lease.js";
@@ -115,6 +115,23 @@ test("the methods of a lease work without it", async () => {
   expect(await extend({ ttlMs: 5_000 })).toBeGreaterThan(1_000);
   expect(await release()).toBe("released");
   expect(toJSON().state).toBe("released");
+});
+
+test("a proxy that reads from the lease itself can replace a method, and is still a lease", async () => {
+  await using locker = createLocker({ backends: [memory()] });
+  const lease = await locker.acquire("a");
+  const extend = vi.fn(lease.extend);
+  const wrapped = new Proxy(lease, {
+    get: (target, name): unknown => (name === "extend" ? extend : Reflect.get(target, name)),
+  });
+
+  expect(await wrapped.extend()).toBeGreaterThan(0);
+  expect(extend).toHaveBeenCalledOnce();
+  expect(inspect(wrapped)).toContain("key: 'a");
+  expect(endOf(wrapped)).toBeUndefined();
+
+  await loseLease(wrapped);
+  expect(endOf(wrapped)?.cause).toMatchObject({ code: "LEASE_LOST" });
 });
 
 test("the keys and tokens of a lease can't be changed, and still equal their copies", async () => {
