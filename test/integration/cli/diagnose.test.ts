@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import type { Deployment, Finding, PeekReply, StatusReply } from "../../../src/core/store/backend.js";
 import { listOf, stampOf } from "../../../src/core/protocol/stamp.js";
 import { unread } from "../../../src/backends/shared/findings.js";
-import { BackendError } from "../../../src/core/errors/errors.js";
+import { BackendError, type BackendErrorCode } from "../../../src/core/errors/errors.js";
 import { checkReportText } from "../../../src/operator/cli/check/report.js";
 import { outageRemedies, outageText, quorumStatus } from "../../../src/operator/diagnosis/backend-summary.js";
 import {
@@ -183,7 +183,7 @@ test("a failed test lock is a problem whatever its cause, and that backend has n
   expect(bad(diagnose([seen("a"), seen("b"), seen("c")], DEPLOYMENT, new Map(refused)))).toEqual([
     "problem test-lock b: cannot grant locks: it says no",
     "problem test-lock c: cannot grant locks: it says no",
-    "problem quorum all: 1 of 3 ready, 2 needed: locks cannot be granted",
+    "problem quorum all: 1 of 3 ready, 2 needed: locks cannot be granted or renewed",
   ]);
 });
 
@@ -225,7 +225,7 @@ test("quarantines that end at different times share one reason and one remedy", 
   expect(outageRemedies(report)).toEqual(["wait up to 41s; the quarantine ends automatically"]);
 });
 
-test("renewals are only said to have stopped if too few backends respond, and not in a quarantine", () => {
+test("renewals are said to have stopped if too few backends respond, but not in a quarantine", () => {
   const error = new BackendError("BACKEND_NOT_CONNECTED", { backend: "b", detail: "refused" });
   const down = (name: string): BackendHealth => ({ ...seen(name), status: { kind: "fault", error } });
   const verdictBeside = (third: BackendHealth): string =>
@@ -233,6 +233,24 @@ test("renewals are only said to have stopped if too few backends respond, and no
 
   expect(verdictBeside(seen("c", quarantinedFor(5_000)))).toMatch(/locks cannot be granted$/);
   expect(verdictBeside(down("c"))).toMatch(/locks cannot be granted or renewed$/);
+});
+
+const FULL: Finding = { level: "problem", topic: "storage", text: "nearly out of memory" };
+
+test.each<[BackendErrorCode, string, readonly Finding[]]>([
+  ["BACKEND_BUSY", "granted or renewed", []],
+  ["BACKEND_BUSY", "granted or renewed", [FULL]],
+  ["BACKEND_READONLY", "granted or renewed", []],
+  // Redis after a failed save.
+  ["BACKEND_OUT_OF_MEMORY", "granted or renewed", []],
+  ["BACKEND_OUT_OF_MEMORY", "granted", [FULL]],
+])("if servers reject writes with %s, locks cannot be %s (findings: %j)", (code, what, findings) => {
+  const rejecting = (backend: string): BackendHealth => ({
+    ...seen(backend, { findings }),
+    writeDenial: new BackendError(code, { backend, detail: "it rejects writes" }),
+  });
+  const { availability } = diagnosed(seen("a"), rejecting("b"), rejecting("c"));
+  expect(availability.text).toBe(`1 of 3 ready, 2 needed: locks cannot be ${what}`);
 });
 
 test("a backend that is listed twice is among the reasons why there is no quorum", () => {
