@@ -27,12 +27,19 @@ export interface LockSummary {
   readonly key: string;
   readonly status: Status;
   readonly holder: string;
+  /** The parts of `holder`, for a page that has to isolate each name. */
+  readonly holders: readonly Holder[];
   readonly heldFor: string;
   readonly expiresIn: string;
   readonly waiters: string;
   /** On how many backends the key is locked, such as "2 of 3". */
   readonly backends: string;
   readonly token: string;
+}
+
+export interface Holder {
+  readonly name: string;
+  readonly process: string | undefined;
 }
 
 const STATES: Readonly<Record<KeyReport["state"], { readonly tone: Tone; readonly rank: number }>> = {
@@ -85,6 +92,7 @@ export function summarizeLock(report: KeyReport): LockSummary {
     key: keyText(key),
     status: shownStatus(report),
     holder: ownersOf(report).map(ownerName).join(", ") || NONE,
+    holders: ownersOf(report).map(holderOf),
     heldFor: heldSince === undefined ? NONE : ageText(heldSince),
     expiresIn: remainingMs === undefined ? NONE : roughMs(remainingMs),
     waiters: waiters === 0 ? NONE : String(waiters),
@@ -122,6 +130,11 @@ function ownersOf(report: KeyReport): readonly Owner[] {
 
 function ownerName({ label, process, ownerHash }: Owner): string {
   return label === undefined ? `owner ${ownerHash}` : holderName(label, process);
+}
+
+function holderOf(owner: Owner): Holder {
+  const name = ownerName({ ...owner, process: undefined });
+  return { name, process: owner.label === undefined ? undefined : owner.process };
 }
 
 /**

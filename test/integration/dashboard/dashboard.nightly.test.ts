@@ -7,12 +7,26 @@ import { afterAll, beforeAll, expect, onTestFinished } from "vitest";
 import { launchChromium } from "../../../scripts/chromium.mjs";
 import { describeWithServer } from "../../support/servers/needs.js";
 import type { RunningRedis } from "../../support/servers/redis-server.js";
+import { respCall } from "../../support/servers/resp-call.js";
 import { test, type RunningCli } from "../cli/running-cli.js";
 import { startDashboard, startHost } from "./running-dashboard.js";
 
 const PHONE = { viewport: { width: 360, height: 740 } };
 const KEPT = { keepAlive: true };
 const WITHIN_MS = 60_000;
+
+/** Runs in the browser, and returns where a word is drawn within an element. */
+const LEFT_OF_WORD = `(selector, word) => {
+  const texts = document.createTreeWalker(document.querySelector(selector), NodeFilter.SHOW_TEXT);
+  while (texts.nextNode()) {
+    const at = texts.currentNode.data.indexOf(word);
+    if (at === -1) continue;
+    const range = new Range();
+    range.setStart(texts.currentNode, at);
+    range.setEnd(texts.currentNode, at + word.length);
+    return range.getBoundingClientRect().left;
+  }
+}`;
 
 await describeWithServer("chromium", "the dashboard", () => {
   let browser: Browser;
@@ -172,6 +186,46 @@ await describeWithServer("chromium", "the dashboard", () => {
     await page.waitForURL(/q=/);
     expect(await page.locator("#locks tbody").allInnerTexts()).toEqual([expect.stringContaining(`${token}`)]);
     expect(await overflowOf(page)).toBe(0);
+  });
+
+  test("selects a whole key with one click", async ({ cli, redises }) => {
+    const { host, dashboard } = await deploy(cli, await redises(3));
+    await host.acquire("invoice:2027-01/acme", KEPT);
+    const { page } = await open(dashboard.url);
+
+    await page.getByText("invoice:2027-01/acme").click();
+    expect(await page.evaluate("String(getSelection())")).toBe("invoice:2027-01/acme");
+  });
+
+  test("keeps its own words in order beside a right-to-left label", async ({ cli, redises }) => {
+    const { host, dashboard } = await deploy(cli, await redises(3), "תשלומים");
+    await host.acquire("payouts", KEPT);
+    const { page } = await open(dashboard.url);
+    await shows(page, "תשלומים");
+
+    const leftOf = (word: string): Promise<number> =>
+      page.evaluate(`(${LEFT_OF_WORD})("#locks td.text", ${JSON.stringify(word)})`);
+    expect(await leftOf("תשלומים")).toBeLessThan(await leftOf("on"));
+  });
+
+  test("says on a phone's first screen whether locking works", async ({ cli, redises }) => {
+    const servers = await redises(3);
+    const [first, second] = servers as [RunningRedis, RunningRedis];
+    const { dashboard } = await deploy(cli, servers);
+    const { page } = await open(dashboard.url, PHONE);
+    const demandReplica = ({ port }: RunningRedis): Promise<unknown> =>
+      respCall({ port, timeoutMs: WITHIN_MS }, ["CONFIG", "SET", "min-replicas-to-write", "1"]);
+    const notice = page.locator(".notice").first();
+
+    await demandReplica(first);
+    await shows(page, "one more failure halts locking");
+    expect(await page.locator(".notice").allInnerTexts()).toEqual([expect.stringMatching(/^Locking works/)]);
+
+    await demandReplica(second);
+    await shows(page, "1 of 3 ready");
+    expect(await notice.innerText()).toMatch(/^Locking doesn't work.*cannot be granted or renewed/);
+    const box = await notice.boundingBox();
+    expect((box?.y ?? 0) + (box?.height ?? Infinity)).toBeLessThan(PHONE.viewport.height);
   });
 
   test("keeps the other columns as wide beside a long key", async ({ cli, redises }) => {
