@@ -37,7 +37,7 @@ export interface LockSummary {
   readonly token: string;
 }
 
-export interface Holder {
+interface Holder {
   readonly name: string;
   readonly process: string | undefined;
 }

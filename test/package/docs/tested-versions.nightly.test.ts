@@ -30,8 +30,7 @@ test.for(Object.values(TESTED_SERVERS).flatMap(({ clients }) => clients))(
   "the docs and the errors agree on the oldest tested %s",
   (client) => {
     const ranges: Readonly<Record<string, string>> = TESTED_VERSIONS;
-    const oldest: Readonly<Record<string, string>> = OLDEST_CLIENTS;
-    expect(ranges[client]?.split(" ")).toContain(oldest[client]);
+    expect(ranges[client]?.split(" ")).toContain(OLDEST_CLIENTS[client]);
   },
 );
 
