@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { createPlayer, type Player } from "../../docs/.vitepress/simulator/player.js";
 import { readScenario } from "../../docs/.vitepress/simulator/scenario.js";
-import { narrate } from "../../docs/.vitepress/simulator/narration.js";
+import { createStory } from "../../docs/.vitepress/simulator/story.js";
 
 declare global {
   /** Of the browser. */
@@ -19,8 +19,8 @@ const STEP_MS = 20;
 const PAGES = {
   "internals/redlock": [
     /€20 is gone/,
-    /^Rejected\. A has token 1/,
-    /A and B both have the lock/,
+    /^A writes €110 with token 1, .* Rejected/,
+    /A and B had the lock at the same time/,
     "nothing breaks",
     "only in the browser",
   ],
@@ -39,11 +39,10 @@ test.each(Object.entries(PAGES))("%s", async (page, endings) => {
   expect(players).toHaveLength(endings.length);
   for (const [i, player] of players.entries()) {
     const said: string[] = [];
+    const tellNew = createStory(player.scenario);
     for (let atMs = STEP_MS; atMs <= END_MS; atMs += STEP_MS) {
       await player.skip(atMs);
-      const { world } = player;
-      const views = await Promise.all(world.servers.map((server) => world.inspect(server)));
-      said.push(narrate(world, views, player.scenario.without).text);
+      said.push(...tellNew(player.world).map(({ text }) => text));
     }
     player.end();
     const ending = endings[i];

@@ -3,7 +3,6 @@ import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { createPlayer } from "../../docs/.vitepress/simulator/player.js";
 import { createDirector, SCENES, type Scene } from "../../docs/.vitepress/simulator/scenes.js";
-import { narrate } from "../../docs/.vitepress/simulator/narration.js";
 import {
   FAILING_RUNS,
   PLAIN,
@@ -11,42 +10,45 @@ import {
   type Rule,
   type Strike,
 } from "../../docs/.vitepress/simulator/scenario.js";
+import { statusOf } from "../../docs/.vitepress/simulator/state.js";
+import { createStory } from "../../docs/.vitepress/simulator/story.js";
 import { holders, letterOf, votes } from "../../docs/.vitepress/simulator/world.js";
 
 const STEP_MS = 5;
 const END_MS = 10_000;
-/** Longer than a lock lasts. */
-const FROZEN_MS = 800;
 
-/** What each scene must say, in this order. */
+/** What each scene must say in its log or its status, in this order. */
 const POINTS: Readonly<Record<string, readonly string[]>> = {
-  "One at a time": ["A has the lock, with token 1.", "B has the lock, with token 2."],
+  "One at a time": ["A gets the lock, with token 1.", "B gets the lock, with token 2."],
   "A server dies": [
-    "A server dies. A keeps the lock, because 2 of 3 are a majority.",
-    "B gets the lock, because 2 of 3 are a majority.",
+    "Server 3 is killed.",
+    "A holds the lock. Votes: 2 for A. Servers that can vote: 2 of 3, with 2 needed.",
+    "B gets the lock, with token 2.",
   ],
   "Two servers die": [
-    "Two servers die, so no new locks can be granted. A can still finish its work.",
-    "Only 1 of 3 servers can vote, which isn't a majority, so the work has to wait.",
-    "Server 2 is back, and 2 of 3 are a majority again.",
+    "A holds the lock. Votes: 1 for A. Servers that can vote: 1 of 3, with 2 needed.",
+    "Nobody holds the lock.",
+    "Server 2 is back",
+    "gets the lock, with token 2.",
   ],
   "A worker freezes": [
-    "A freezes while holding the lock.",
-    "B takes over, with token 2.",
-    "A wakes up and carries on as if no time had passed.",
-    "Rejected. A has token 1, but the account has already seen 2.",
+    "A freezes",
+    "A's lock has expired.",
+    "B gets the lock, with token 2.",
+    "A writes €110 with token 1, after its lock has expired. Rejected: the account has seen token 2.",
   ],
 };
 
-/** A scene, and what its sentences say while time passes. */
+/** A scene. `next` lets time pass, and returns the log's new lines, followed by the status. */
 async function open({ scenario }: Pick<Scene, "scenario">) {
   const options = { speed: () => 1, isCalm: () => true, isStory: false, onChange: async () => undefined };
   const player = await createPlayer({ scenario, ...options });
   const { world } = player;
-  const next = async (): Promise<string> => {
+  const tellNew = createStory(scenario);
+  const next = async (): Promise<readonly string[]> => {
     await player.skip(world.nowMs() + STEP_MS);
     const views = await Promise.all(world.servers.map((server) => world.inspect(server)));
-    return narrate(world, views, scenario.without).text;
+    return [...tellNew(world), statusOf(world, views)].map(({ text }) => text);
   };
   return { player, world, next };
 }
@@ -56,7 +58,7 @@ async function play(scene: Scene): Promise<readonly string[]> {
   const director = createDirector(scene);
   const said: string[] = [];
   while (world.nowMs() < END_MS && director.part < 1) {
-    said.push(await next());
+    said.push(...(await next()));
     const strikes = director.direct(world);
     if (strikes.length > 0) await player.strike(strikes);
   }
@@ -68,7 +70,7 @@ test.each(SCENES)("$name", async (scene) => {
   const said = await play(scene);
   let from = 0;
   for (const point of POINTS[scene.name] ?? ["a point"]) {
-    const at = said.findIndex((text, i) => i >= from && text.startsWith(point));
+    const at = said.findIndex((text, i) => i >= from && text.includes(point));
     expect(at, `${point} in ${[...new Set(said)].join(" ")}`).not.toBe(-1);
     from = at;
   }
@@ -88,29 +90,14 @@ test.each(SCENES)("the first client with a majority gets the lock: $name", async
   expect(world.leases()[0]?.client.charAt(0)).toBe(first);
 });
 
-test("explains the effect of a reader's faults in every scene", async () => {
-  const { player, next } = await open(SCENES[0]);
-  const until = async (sentence: string): Promise<void> => {
-    const said = new Set<string>();
-    while (![...said].some((text) => text.startsWith(sentence))) {
-      said.add(await next());
-      expect(player.world.nowMs(), `${sentence} in ${[...said].join(" ")}`).toBeLessThan(END_MS);
-    }
-  };
-  await until("A has the lock");
-  await player.strike([
-    ["kill", "1"],
-    ["kill", "2"],
-  ]);
-  await until("Two servers die, so no new locks can be granted.");
-  await until("Only 1 of 3 servers can vote, which isn't a majority, so the work has to wait.");
-  await player.strike([
-    ["start", "1"],
-    ["start", "2"],
-  ]);
-  await until("A has the lock");
-  await player.strike([["pause", "A", FROZEN_MS]]);
-  await until("Rejected. A has token");
+test.each([
+  ["seed=7&clients=1&faults=210-pause-A-800", "Accepted: no higher token has reached the account."],
+  [FAILING_RUNS.fencing, "Accepted: the account doesn't check tokens."],
+  ["seed=7&faults=210-pause-A-800", "Rejected: the account has seen token 2."],
+])("a late write says why it was accepted or rejected: %s", async (link, verdict) => {
+  const { player, next } = await open({ scenario: readScenario(link) });
+  await player.skip(1_500);
+  expect(await next()).toContain(`A writes €110 with token 1, after its lock has expired. ${verdict}`);
   player.end();
 });
 
@@ -142,24 +129,24 @@ const clicks = fc.array(
 );
 const rulesOff = fc.subarray(RULES, { maxLength: 1 });
 
-test("the banner describes the present state, whatever the reader clicks", async () => {
+test("the status describes the present state, whatever the reader clicks", async () => {
   const isTrueOfState = fc.asyncProperty(clicks, rulesOff, async (all, without) => {
     const { player, world, next } = await open({ scenario: { ...PLAIN, without } });
     for (const { strike, steps } of all) {
       await player.strike([strike]);
       for (let step = 0; step < steps; step++) {
-        const text = await next();
+        const text = (await next()).at(-1) ?? "";
         const views = await Promise.all(world.servers.map((server) => world.inspect(server)));
         const voting = views.filter(votes).length;
         const holding = [...new Set(holders(world).map(letterOf))].sort();
 
-        const count = /(\d) of 3/.exec(text)?.[1] ?? (text.includes("No server can vote") ? 0 : voting);
-        expect(Number(count), text).toBe(voting);
-        expect(/have the lock/.test(text), text).toBe(holding.length > 1);
-        const [, holder] = /\b([AB]) (?:has|keeps|gets) the lock/.exec(text) ?? [];
-        if (holder !== undefined) expect(holding, text).toEqual([holder]);
-        if (/Nobody has|for the lock|work has to wait/.test(text)) expect(holding, text).toEqual([]);
-        expect(text.startsWith("Broken"), text).toBe(world.breach() !== undefined);
+        expect(text).toContain(`${voting} of 3`);
+        expect(text.split(" hold")[0]).toBe(holding.join(" and ") || "Nobody");
+        for (const letter of ["A", "B"]) {
+          const granting = views.filter(({ isUp, key }) => isUp && key.lock?.owner.startsWith(letter));
+          const [, count = 0] = new RegExp(`(\\d) for ${letter}`).exec(text) ?? [];
+          expect(Number(count), text).toBe(granting.length);
+        }
       }
     }
     player.end();

@@ -6,7 +6,7 @@ import { memoryGuard } from "../../../src/guard/memory.js";
 
 /** The key of the lock that protects the account. */
 export const KEY = "account";
-const FIRST_BALANCE = 100;
+export const FIRST_BALANCE = 100;
 
 export interface Account {
   readonly balance: number;

@@ -1,9 +1,9 @@
-/** The elements around the picture: scenes, sentence, rules, time line and log. */
+/** The elements around the picture: scenes, status, rules, time line and log. */
 import { drawing, element, say } from "./dom.js";
 import type { Rule } from "./scenario.js";
 import { SCENES, type Scene } from "./scenes.js";
+import type { Status } from "./state.js";
 import type { Line } from "./story.js";
-import type { Narration } from "./narration.js";
 
 /**
  * - "scenes": plays the guided scenes automatically, without controls.
@@ -15,19 +15,18 @@ export type Kind = "scenes" | "full" | "article";
 export interface Actions {
   readonly play: (scene: Scene) => void;
   readonly toggle: () => void;
-  /** Undefined turns all rules on. */
-  readonly turnOff: (rule: Rule | undefined) => void;
+  readonly toggleRule: (rule: Rule) => void;
 }
 
 export interface Page {
   readonly root: HTMLElement;
-  /** The simulator plays while this element is visible. */
+  /** Shows the log's latest line. The simulator plays while this element is visible. */
   readonly sentence: HTMLElement;
   /** The buttons of the scenes. */
   readonly tabs: Tabs;
   /** Shows another world, with an empty log. */
   begin(picture: HTMLElement, without: readonly Rule[]): void;
-  showNarration(narration: Narration): void;
+  showStatus(status: Status): void;
   /** Sets the label of the play/pause button. */
   play(text: string): void;
   log(line: Line): void;
@@ -45,19 +44,19 @@ interface Tabs {
 }
 
 /** The buttons of the rules, and what happens without each. */
-const SWITCHES: readonly (readonly [Rule | undefined, string, string])[] = [
+const SWITCHES: readonly (readonly [Rule, string, string])[] = [
   ["fencing", "Don't check tokens", "A worker that froze overwrites newer data."],
   ["majority", "Don't ask for a majority", "One vote is enough, so both get the lock."],
   ["quarantine", "Let restarted servers vote at once", "They lose a lock and grant it again."],
   ["counting", "Start the clock too late", "A worker trusts its lock for too long."],
-  [undefined, "Keep all the rules", "The same faults do no harm."],
 ];
 const MAX_LINES = 60;
 
 export function createPage(kind: Kind, actions: Actions): Page {
   const tabs = createTabs(actions.play);
-  const rules = createRules(actions.turnOff);
+  const rules = createRules(actions.toggleRule);
   const sentence = element("p", { class: "sentence" });
+  const status = element("p", { class: "status" });
   const playButton = element("button", { type: "button", class: "play", click: actions.toggle }, "Play");
   const stage = element("div");
   const svg = drawing("timeline");
@@ -66,11 +65,12 @@ export function createPage(kind: Kind, actions: Actions): Page {
   const isFull = kind === "full";
   const link = element("a", { class: "link" }, isFull ? "Link to this run" : "Open in the simulator");
   const heading = (text: string): HTMLElement => element("h2", {}, text);
-  const breakIt = [heading("Turn off a rule and watch it break"), ...rules.buttons];
+  const hint = element("small", {}, "Click again to replay with the rule on.");
+  const breakIt = [heading("Turn off a rule and watch it break"), hint, ...rules.buttons];
   const aside = element("aside", {}, ...breakIt, heading("What happened"), log);
   const root = element("div", { class: `lesson ${kind}` });
   if (kind !== "article") root.append(tabs.root);
-  root.append(sentence, element("div", { class: "stage" }, stage, playButton));
+  root.append(sentence, status, element("div", { class: "stage" }, stage, playButton));
   if (isFull) root.append(svg, aside);
   if (kind !== "scenes") (isFull ? aside : root).append(link);
   // Autoplay must not interrupt a screen reader.
@@ -86,13 +86,17 @@ export function createPage(kind: Kind, actions: Actions): Page {
       say(sentence, "");
       rules.mark(without);
     },
-    showNarration({ text, mood }): void {
-      say(sentence, text);
-      sentence.dataset["mood"] = mood;
+    showStatus({ text, isTrouble }): void {
+      say(status, text);
+      status.classList.toggle("trouble", isTrouble);
     },
     play: (text) => say(playButton, text),
     log({ atMs, text, kind: what }): void {
-      log.append(element("li", { class: what }, element("b", {}, `${Math.floor(atMs)} ms`), ` ${text}`));
+      const parts = (): (Node | string)[] => [element("b", {}, `${Math.floor(atMs)} ms`), ` ${text}`];
+      sentence.replaceChildren(element("span", {}, ...parts()));
+      sentence.dataset["kind"] = what;
+
+      log.append(element("li", { class: what }, ...parts()));
       while (log.childElementCount > MAX_LINES) log.firstElementChild?.remove();
       log.scrollTop = log.scrollHeight;
     },
@@ -130,13 +134,13 @@ function createTabs(play: Actions["play"]): Tabs {
   };
 }
 
-function createRules(turnOff: Actions["turnOff"]): {
+function createRules(toggleRule: Actions["toggleRule"]): {
   readonly buttons: readonly HTMLElement[];
   /** Shows which rules are disabled. */
   mark(without: readonly Rule[]): void;
 } {
   const all = SWITCHES.map(([rule, name, text]) => {
-    const click = (): void => turnOff(rule);
+    const click = (): void => toggleRule(rule);
     const parts = [element("b", {}, name), element("small", {}, text)];
     return { rule, button: element("button", { type: "button", click }, ...parts) };
   });
@@ -144,7 +148,7 @@ function createRules(turnOff: Actions["turnOff"]): {
     buttons: all.map(({ button }) => button),
     mark(without): void {
       for (const { rule, button } of all) {
-        button.setAttribute("aria-pressed", `${rule !== undefined && without.includes(rule)}`);
+        button.setAttribute("aria-pressed", `${without.includes(rule)}`);
       }
     },
   };

@@ -4,8 +4,8 @@ import { createPicture, type Picture } from "./picture.js";
 import { createPlayer, type Player } from "./player.js";
 import { scenarioText, type FaultName, type Scenario } from "./scenario.js";
 import { createDirector, type Director, type Scene } from "./scenes.js";
-import { createStory } from "./story.js";
-import { narrate, type Narration } from "./narration.js";
+import { statusOf } from "./state.js";
+import { createStory, type Line } from "./story.js";
 import { timelineSvg } from "./timeline.js";
 import type { World } from "./world.js";
 
@@ -47,9 +47,8 @@ export function startRun(options: RunOptions): Run {
   /** The reader can click Play before the world is ready. */
   let { plays } = options;
   let hasEnded = false;
-  /** After a new sentence appears, simulated time is paused until this moment. */
+  /** After a new line appears, simulated time is paused until this moment. */
   let readUntil = 0;
-  const shown = new Set<string>();
   let goingOn: ReturnType<typeof setTimeout> | undefined;
 
   page.tabs.choose(options.scene);
@@ -90,7 +89,7 @@ export function startRun(options: RunOptions): Run {
       onChange: async (world) => {
         if (hasEnded || !isShown) return;
         await paint(world, picture);
-        for (const line of tellNew(world)) page.log(line);
+        for (const line of tellNew(world)) tell(line);
         direct(world);
         paintPlay();
       },
@@ -111,16 +110,14 @@ export function startRun(options: RunOptions): Run {
   async function paint(world: World, picture: Picture): Promise<void> {
     const views = await Promise.all(world.servers.map((server) => world.inspect(server)));
     picture.show(world, views);
-    showNarration(narrate(world, views, scenario.without));
+    page.showStatus(statusOf(world, views));
     page.timeline((width) => timelineSvg(world, width));
     page.link(`#${scenarioText(player?.scenario ?? scenario)}`);
   }
 
-  function showNarration(news: Narration): void {
-    page.showNarration(news);
-    if (shown.has(news.key)) return;
-    shown.add(news.key);
-    readUntil = performance.now() + readingMs(news.text);
+  function tell(line: Line): void {
+    page.log(line);
+    readUntil = performance.now() + readingMs(line.text);
   }
 
   /** Injects the scene's next faults when they are due. After the last beat, moves on to the next scene. */

@@ -1,9 +1,9 @@
 /** The lines between servers, workers and the account, and the messages on them. */
 import type { AcquireReply } from "../../../src/core/store/backend.js";
 import type { Flight } from "../../../test/simulation/network.js";
-import { tokenNumber } from "./narration.js";
+import { voteOf } from "./state.js";
 import { RECENT, wayOf, type Travelling } from "./way.js";
-import { letterOf, type ServerView, type World } from "./world.js";
+import { letterOf, tokenNumber, type ServerView, type World } from "./world.js";
 
 export type Point = readonly [number, number];
 
@@ -58,7 +58,7 @@ function lines(world: World, views: readonly ServerView[], ends: Ends): string[]
     const worker = ends.workers[place] as Point;
     const toServers = ends.servers.map((server, i) => {
       const view = views[i];
-      const isHeld = view?.isUp === true && view.key.lock?.owner.charAt(0) === letter;
+      const isHeld = view !== undefined && voteOf(view) === letter;
       const kind = isCut(`${letter}${i + 1}`) ? "wire cut" : isHeld ? `wire held of-${letter}` : "wire";
       return line(worker, server, kind);
     });

@@ -120,7 +120,7 @@ export async function createWorld(scenario: Scenario): Promise<World> {
       if (isOfInterest(flight)) flights.push(flight);
     },
     onAccountMessage: (message) => accountMessages.push(message),
-    onWrite: (lease, write) => writes.push({ atMs: kernel.nowMs, lease, ...write }),
+    onWrite: (lease, write) => writes.push({ atMs: kernel.nowMs, lease, highest: account.highest, ...write }),
   };
   for (const stretch of found(servers, deployment, kernel)) await pass(stretch);
   const lives = new Map<string, number>();
@@ -223,6 +223,11 @@ export function votes({ isUp, memory }: ServerView): boolean {
 /** A client's letter, which stays the same across restarts. */
 export function letterOf({ client }: { readonly client: string }): string {
   return client.charAt(0);
+}
+
+/** Numbers tokens 1, 2, 3 and so on. Real tokens have 16 digits, but only their order matters. */
+export function tokenNumber(world: World, token: number): number {
+  return world.leases().filter((lease) => lease.token <= token).length;
 }
 
 /** The clients that hold the lock by their own clocks. */

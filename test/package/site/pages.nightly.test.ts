@@ -29,6 +29,7 @@ const SEARCHES = {
   withLock: "/api/quorum-lock#withlock",
   createLocker: "/api/quorum-lock#createlocker",
   stuck: "/runbook#a-job-is-stuck",
+  simulator: "/simulator#",
 };
 
 await describeInBrowser("the site", (open) => {

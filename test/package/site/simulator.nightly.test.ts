@@ -4,8 +4,9 @@ import { SCENES } from "../../../docs/.vitepress/simulator/scenes.js";
 import { describeInBrowser } from "./browser.js";
 
 const LAPTOP = { width: 1280, height: 800 };
+const PHONE = { width: 390, height: 844 };
 const HURRY = 10;
-const TWO_HOLDERS = /both have the lock|had the lock at the same time/;
+const TWO_HOLDERS = /had the lock at the same time/;
 
 /** What breaks without a rule, by the name of its button. */
 const RULES = {
@@ -16,6 +17,7 @@ const RULES = {
 };
 
 const sentence = (page: Page) => page.locator(".lesson .sentence");
+const status = (page: Page) => page.locator(".lesson .status");
 const playButton = (page: Page, text: string) => page.locator(".lesson .play").filter({ hasText: text });
 
 /** Runs in the browser, and records the selected scene whenever the sentence changes. */
@@ -26,6 +28,26 @@ const LISTEN = `
     scenesShown.push(document.querySelector('.lesson .tabs [aria-pressed="true"]')?.textContent);
   new MutationObserver(listen).observe(sentence, { childList: true, characterData: true, subtree: true });
   listen();
+`;
+
+/** Runs in the browser, and returns the texts that stick out of their boxes or overlap each other. */
+const CRAMPED = `() => [...document.querySelectorAll(".lesson .node")].flatMap((node) => {
+  const box = node.getBoundingClientRect();
+  const texts = [...node.children].map((part) => {
+    const range = new Range();
+    range.selectNodeContents(part);
+    return { text: part.textContent, at: range.getBoundingClientRect() };
+  }).filter(({ text }) => text !== "");
+  const overlap = (a, b) => a.left < b.right && b.left < a.right && a.top + 2 < b.bottom && b.top + 2 < a.bottom;
+  return texts
+    .filter(({ at }) => at.left < box.left || at.right > box.right || texts.some((other) => other.at !== at && overlap(at, other.at)))
+    .map(({ text }) => text);
+})`;
+
+const WATCH_CRAMPED = `
+  globalThis.cramped = new Set();
+  new MutationObserver(() => (${CRAMPED})().forEach((text) => cramped.add(text)))
+    .observe(document.querySelector(".simulator"), { childList: true, subtree: true });
 `;
 
 await describeInBrowser("the simulator", (open) => {
@@ -43,16 +65,32 @@ await describeInBrowser("the simulator", (open) => {
     const page = await open("/", { viewport: LAPTOP });
     await sentence(page).scrollIntoViewIfNeeded();
     await page.getByRole("button", { name: "A worker freezes" }).press("Enter");
-    await sentence(page).filter({ hasText: "A freezes while holding the lock" }).waitFor();
+    await sentence(page).filter({ hasText: "A freezes for" }).waitFor();
     await playButton(page, "Pause").press("Enter");
     await playButton(page, "Play").waitFor();
   });
 
   test("fits a laptop's screen", async () => {
     const page = await open("/simulator", { viewport: LAPTOP });
-    await sentence(page).filter({ hasText: "has the lock" }).waitFor();
+    await status(page).filter({ hasText: "A holds the lock" }).waitFor();
     const box = await page.locator(".lesson").boundingBox();
     expect((box?.y ?? 0) + (box?.height ?? Infinity)).toBeLessThanOrEqual(LAPTOP.height);
+  });
+
+  test.each(["clients=3", "clients=3&servers=5"])("fits a phone with %s", async (size) => {
+    const page = await open(`/simulator#seed=1&${size}`, { viewport: PHONE, hurry: HURRY });
+    await page.evaluate(WATCH_CRAMPED);
+    await page.locator(".lesson .picture").scrollIntoViewIfNeeded();
+    // By then a worker has gone through every step of its job.
+    await page.locator(".log .write").nth(2).waitFor();
+    expect(await page.evaluate("[...cramped]")).toEqual([]);
+  });
+
+  test("shows the log's latest line above the picture", async () => {
+    const page = await open("/simulator", { hurry: HURRY });
+    await page.getByRole("button", { name: "Don't check tokens" }).click();
+    await playButton(page, "Play again").waitFor();
+    expect(await sentence(page).textContent()).toBe(await page.locator(".log li").last().textContent());
   });
 
   test("follows a link to a scenario again after another scene", async () => {
@@ -82,19 +120,19 @@ await describeInBrowser("the simulator", (open) => {
     await playButton(page, "Play again").waitFor();
   });
 
-  test("turns all rules on again, and its address follows", async () => {
+  test("turns a rule on again with a second click, and its address follows", async () => {
     const page = await open("/simulator", { hurry: HURRY });
-    const broken = page.getByRole("button", { name: "Don't ask for a majority" });
-    await broken.click();
+    const rule = page.getByRole("button", { name: "Don't ask for a majority" });
+    await rule.click();
     await sentence(page).filter({ hasText: TWO_HOLDERS }).waitFor();
-
     expect(page.url()).toContain("without=majority");
 
-    await page.getByRole("button", { name: "Keep all the rules" }).click();
-    await sentence(page).filter({ hasText: "has the lock, with token 2" }).waitFor();
-    expect(await sentence(page).innerText()).not.toContain("Broken");
+    await rule.click();
     expect(page.url()).not.toContain("without");
-    expect(await broken.getAttribute("aria-pressed")).toBe("false");
+    expect(page.url()).toContain("faults=1-cut-A3-600");
+    await page.locator(".log li").filter({ hasText: "Accepted" }).nth(1).waitFor();
+    expect(await page.locator(".log").innerText()).not.toContain("Broken");
+    expect(await rule.getAttribute("aria-pressed")).toBe("false");
   });
 
   test("a link replays its run exactly, with the clicks in it", async () => {
