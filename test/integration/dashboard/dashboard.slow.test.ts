@@ -51,7 +51,7 @@ test("without a quorum, it shows the last known holder, and what to do after a r
 
   await Promise.all(servers.slice(1).map((server) => server.kill()));
   const filtered = await pageWith(urlWith(url, { q: `:${process.pid}` }), ">unknown<");
-  expect(filtered).toMatch(/report.*>unknown<.*web-1 on /);
+  expect(filtered).toMatch(/report.*>unknown<.*web-1<\/bdi> on /);
 
   await Promise.all(servers.slice(1).map((server) => server.restart("lost")));
   await pageWith(url, "What to do:</b> run quorum-lock check");
