@@ -46,6 +46,13 @@ await describeInBrowser("the site", (open) => {
     }
   });
 
+  test("previews the simulator's page in its search", async () => {
+    const page = await open("/start");
+    await page.keyboard.press("Control+k");
+    await page.locator(".VPLocalSearchBox input").fill("simulator");
+    await page.locator(".excerpt").filter({ hasText: "Kill a server" }).waitFor({ timeout: 15_000 });
+  });
+
   test.each([1024, 1280, 1920])("clips no sample of its start page at a width of %i", async (width) => {
     const page = await open("/", { viewport: { ...LAPTOP, width } });
     const overflows = '[...document.querySelectorAll("pre")].map((pre) => pre.scrollWidth - pre.clientWidth)';
