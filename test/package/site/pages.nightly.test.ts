@@ -29,6 +29,7 @@ const SEARCHES = {
   withLock: "/api/quorum-lock#withlock",
   createLocker: "/api/quorum-lock#createlocker",
   stuck: "/runbook#a-job-is-stuck",
+  simulator: "/simulator#",
 };
 
 await describeInBrowser("the site", (open) => {
@@ -43,6 +44,13 @@ await describeInBrowser("the site", (open) => {
         .poll(() => first.getAttribute("href"), { message: words, timeout: 10_000 })
         .toContain(link);
     }
+  });
+
+  test("previews the simulator's page in its search", async () => {
+    const page = await open("/start");
+    await page.keyboard.press("Control+k");
+    await page.locator(".VPLocalSearchBox input").fill("simulator");
+    await page.locator(".excerpt").filter({ hasText: "Kill a server" }).waitFor({ timeout: 15_000 });
   });
 
   test.each([1024, 1280, 1920])("clips no sample of its start page at a width of %i", async (width) => {
