@@ -225,7 +225,7 @@ await describeWithServer("redis-7", "quorum-lock run", (server) => {
     run.signal("SIGINT");
     await waitUntil({ what: "the first Ctrl-C", timeoutMs: 60_000 }, async () => run.stdout() === "SIGINT\n");
     const pressing = setInterval(() => run.signal("SIGINT"), 50);
-    expect(await run.exited).toBe(137);
+    expect(await run.exited).toBe("SIGINT");
     clearInterval(pressing);
     expect(run.stderr()).toBe("quorum-lock: interrupted again; killing the command\n");
     expect(await isLocked("impatient")).toBe(false);
