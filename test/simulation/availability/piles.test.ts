@@ -43,39 +43,45 @@ const REST_MS = 120_000;
 /** What is remembered by key has at most this many entries, since two names stand for this many locks. */
 const KEYS = 2 * (1 + 2 + 17) + 2;
 
-itHolds("nothing piles up", { scenario, byDay: 6 }, async ({ seed, quorum, roundTripMs, calls }) => {
-  const world = new World(quorum, seed);
-  const { time } = world;
-  const hosts = [await world.host(1), await world.host(roundTripMs)];
-  const timers = hosts.map(({ process }) => watchTimers(process));
-  const collections = watchCollections();
+itHolds(
+  "nothing piles up",
+  { scenario, byDay: 6, atNight: 100 },
+  async ({ seed, quorum, roundTripMs, calls }) => {
+    const world = new World(quorum, seed);
+    const { time } = world;
+    const hosts = [await world.host(1), await world.host(roundTripMs)];
+    const timers = hosts.map(({ process }) => watchTimers(process));
+    const collections = watchCollections();
 
-  async function make(given: (typeof calls)[number]): Promise<unknown> {
-    const { use, host, key, startMs, holdMs, patienceMs, endedBy } = given;
-    await time.sleep(startMs);
-    const options = endedBy === "waitMs" ? { waitMs: patienceMs } : { signal: world.timeout(patienceMs) };
-    return USES[use]?.(hosts[host]?.locker as Locker, key, options, () => time.sleep(holdMs)).catch(codeOf);
-  }
+    async function make(given: (typeof calls)[number]): Promise<unknown> {
+      const { use, host, key, startMs, holdMs, patienceMs, endedBy } = given;
+      await time.sleep(startMs);
+      const options = endedBy === "waitMs" ? { waitMs: patienceMs } : { signal: world.timeout(patienceMs) };
+      return USES[use]?.(hosts[host]?.locker as Locker, key, options, () => time.sleep(holdMs)).catch(codeOf);
+    }
 
-  async function repeat(times: number): Promise<void> {
-    for (let i = 0; i < times; i++) await world.wait(Promise.all(calls.map(make)));
-    await time.advance(REST_MS);
-  }
+    async function repeat(times: number): Promise<void> {
+      for (let i = 0; i < times; i++) await world.wait(Promise.all(calls.map(make)));
+      await time.advance(REST_MS);
+    }
 
-  await repeat(2);
-  const before = collections();
-  await repeat(20);
+    await repeat(2);
+    const before = collections();
+    await repeat(20);
 
-  // A collection that is new by now belongs to a finished call, and is garbage.
-  const grown = [...collections()].filter(([each, { size }]) => size > (before.get(each)?.size ?? Infinity));
-  const piles = grown.filter(([each]) => !isByKey(each));
-  expect(piles.map(([, { where }]) => where)).toEqual([]);
-  expect(timers.flatMap((pending) => pending())).toEqual([]);
+    // A collection that is new by now belongs to a finished call, and is garbage.
+    const grown = [...collections()].filter(
+      ([each, { size }]) => size > (before.get(each)?.size ?? Infinity),
+    );
+    const piles = grown.filter(([each]) => !isByKey(each));
+    expect(piles.map(([, { where }]) => where)).toEqual([]);
+    expect(timers.flatMap((pending) => pending())).toEqual([]);
 
-  const records = world.servers.flatMap(({ client }) => [...(client as Map<string, LockRecord>).values()]);
-  expect(records.length).toBeLessThanOrEqual(KEYS * world.servers.length);
-  expect(records.filter(({ queue }) => (queue?.waiting.length ?? 0) > 0)).toEqual([]);
-});
+    const records = world.servers.flatMap(({ client }) => [...(client as Map<string, LockRecord>).values()]);
+    expect(records.length).toBeLessThanOrEqual(KEYS * world.servers.length);
+    expect(records.filter(({ queue }) => (queue?.waiting.length ?? 0) > 0)).toEqual([]);
+  },
+);
 
 /** True if it only has entries for the scenario's locks, or for its servers. */
 function isByKey(collection: object): boolean {
