@@ -51,7 +51,8 @@ itHolds(
     const { time } = world;
     const hosts = [await world.host(1), await world.host(roundTripMs)];
     const timers = hosts.map(({ process }) => watchTimers(process));
-    const collections = watchCollections();
+    const watching = new AbortController();
+    const collections = watchCollections(watching.signal);
 
     async function make(given: (typeof calls)[number]): Promise<unknown> {
       const { use, host, key, startMs, holdMs, patienceMs, endedBy } = given;
@@ -68,6 +69,8 @@ itHolds(
     await repeat(2);
     const before = collections();
     await repeat(20);
+    watching.abort();
+    expect(before.size, "watched collections").toBeGreaterThan(0);
 
     // A collection that is new by now belongs to a finished call, and is garbage.
     const grown = [...collections()].filter(

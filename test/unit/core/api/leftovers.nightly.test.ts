@@ -311,14 +311,14 @@ test.each(Object.entries(SHARED_LEASES))(
     const options = { signal: new AbortController().signal, callbackTimeoutMs: LONG_MS };
     const states: unknown[] = [];
     const outer = share(world.locker, {}, async () => {
+      let lasting: readonly object[] | undefined;
       for (let i = 0; i < 3; i++) {
         await share(world.locker, options, ({ signal }) => signal.aborted);
-        const sizes = [...world.collections().values()].filter(({ size }) => size > 0);
-        states.push({
-          listeners: world.listeners(),
-          timers: world.timers(),
-          sizes: sizes.filter(({ where }) => /hold\//.test(where)),
-        });
+        // A collection that is new after the first inner call belongs to a later one, and is garbage.
+        const collections = world.collections();
+        lasting ??= [...collections.keys()];
+        const sizes = lasting.map((each) => collections.get(each));
+        states.push({ listeners: world.listeners(), timers: world.timers(), sizes });
       }
     });
     await world.wait(outer);
@@ -384,8 +384,8 @@ const RENEWAL_TIMER = "core/locker/lease/renewer";
 const RETRY_TIMER = "core/locker/endpoint/retry-queue";
 /** A write lock listens to a signal that only it has, so both are collected together. */
 const OWN_LISTENER = "core/recipes/read-write/read-write";
-/** The keys that have been warned about, up to a limit. */
-const BOUNDED = "core/locker/report/reporter";
+/** The keys that have been warned about, and the records of this session's locks, each up to a limit. */
+const BOUNDED = new Set(["core/locker/report/reporter", "core/session/held-locks"]);
 
 async function expectIdle(
   { time, isKeptAlive, listeners, timers }: World,
@@ -421,7 +421,7 @@ async function expectNoGrowth(
   const before = await sizesAfter("key-1");
   const after = await sizesAfter("key-2");
   const grown = [...after].filter(
-    ([each, { size, where }]) => where !== BOUNDED && size > (before.get(each)?.size ?? Infinity),
+    ([each, { size, where }]) => !BOUNDED.has(where) && size > (before.get(each)?.size ?? Infinity),
   );
   expect(
     grown.map(([, { where }]) => where),

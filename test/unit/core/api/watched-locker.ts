@@ -98,19 +98,19 @@ interface Collection {
 
 /**
  * Returns a function that gives the size of every `Map` and `Set` that the locker has added to, even a
- * private one.
+ * private one. It watches until `signal` aborts, or the test ends.
  */
-export function watchCollections(): () => ReadonlyMap<object, Collection> {
+export function watchCollections(signal?: AbortSignal): () => ReadonlyMap<object, Collection> {
   const known = new WeakSet<object>();
   const found: [{ readonly size: number }, string][] = [];
   const note = (collection: { readonly size: number }): void => {
     if (known.has(collection)) return;
     known.add(collection);
     const where = caller(1);
-    if (/^(api|locker|recipes|store)\//.test(where)) found.push([collection, where]);
+    if (/^core\/(api|locker|plain|recipes|session|store)\//.test(where)) found.push([collection, where]);
   };
-  onCall(Map.prototype, "set", note);
-  onCall(Set.prototype, "add", note);
+  onCall(Map.prototype, "set", note, signal);
+  onCall(Set.prototype, "add", note, signal);
   return () => new Map(found.map(([collection, where]) => [collection, { where, size: collection.size }]));
 }
 
@@ -119,20 +119,27 @@ function onCall<T extends object>(
   prototype: T,
   name: keyof T,
   note: (self: T, args: unknown[]) => void,
+  signal?: AbortSignal,
 ): void {
   const original = prototype[name] as (...args: unknown[]) => unknown;
   Reflect.set(prototype, name, function (this: T, ...args: unknown[]) {
     note(this, args);
     return original.apply(this, args);
   });
-  onTestFinished(() => void Reflect.set(prototype, name, original));
+  const restore = (): void => void Reflect.set(prototype, name, original);
+  signal?.addEventListener("abort", restore);
+  onTestFinished(restore);
 }
 
 /** The file in `src/` that has called us, not counting the helpers for waiting. */
 function caller(maxDepth = Infinity): string {
-  const frames = (new Error().stack ?? "")
-    .split("\n")
-    .filter((line) => /\.ts:/.test(line) && !line.includes("watched-locker"));
+  // The availability properties turn stacks off.
+  const { stackTraceLimit } = Error;
+  Error.stackTraceLimit = 10;
+  const { stack = "" } = new Error();
+  Error.stackTraceLimit = stackTraceLimit;
+
+  const frames = stack.split("\n").filter((line) => /\.ts:/.test(line) && !line.includes("watched-locker"));
   const files = frames.slice(0, maxDepth).flatMap((frame) => /\/src\/(.*?)\.ts:/.exec(frame)?.[1] ?? []);
   return files.find((file) => file !== "core/locker/time/interruption") ?? files[0] ?? "a test";
 }
