@@ -130,4 +130,9 @@ export const WAITING_BUGS: readonly Bug[] = [
       "test/simulation/properties/locks.test.ts",
     ),
   },
+  {
+    name: "the locker remembers every call that has had a ticket",
+    edits: [edit("src/core/locker/wait/wait-queue", "this.#queue.waits.delete(id);", "")],
+    caughtBy: byTest("test/simulation/availability/piles.test.ts", "nothing piles up"),
+  },
 ];
