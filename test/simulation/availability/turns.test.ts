@@ -1,5 +1,5 @@
 /** Every host gets its turn, even a distant one beside a host that loops on the same lock. */
-import { expect } from "vitest";
+import { expect, test } from "vitest";
 import type { Locker } from "../../../src/index.js";
 import { fc } from "../../support/fast-check.js";
 import { itHolds } from "./holds.js";
@@ -38,10 +38,10 @@ const CONTESTS: Readonly<Record<string, Contest>> = {
   "a writer beside writers": { looping: write, distant: write },
 };
 
-function scenarioOn(quorums: readonly QuorumName[], roundTripsMs: readonly number[]) {
+function scenarioOn(quorum: QuorumName, roundTripsMs: readonly number[]) {
   return fc.record({
     seed: fc.nat(),
-    quorum: fc.constantFrom(...quorums),
+    quorum: fc.constant(quorum),
     contest: fc.constantFrom(...Object.keys(CONTESTS)),
     roundTripMs: fc.constantFrom(...roundTripsMs),
     holdMs: fc.constantFrom(10, 30, 100, 300),
@@ -57,20 +57,28 @@ const BATCH = 20;
 /** One batch can fall short by chance, such as where 85% are served. More calls then show the true share. */
 const MAX_CALLS = 400;
 
-itHolds(
-  "a host that asks for a tenth of the turns gets four of five, within ten turns and ten round trips",
-  {
-    scenario: scenarioOn(["three Redis", "five Redis", "mixed", "PostgreSQL"], [1, 5, 20, 45, 70]),
-    byDay: 10,
-  },
-  (given) => expectServed(given, { waitMs: 10 * (given.holdMs + given.roundTripMs), minGapMs: 0 }),
-);
+/** On the mixed quorum, a waiter also needs the vote of memcached, which has no queue, or of the spared etcd. */
+const ROUND_TRIPS = [
+  ["three Redis", 10],
+  ["five Redis", 10],
+  ["PostgreSQL", 10],
+  ["mixed", 30],
+] as const;
+
+for (const [quorum, roundTrips] of ROUND_TRIPS) {
+  itHolds(
+    `${quorum}: a host that asks for a tenth of the turns gets four of five, within ten turns and ${roundTrips} round trips`,
+    { scenario: scenarioOn(quorum, [1, 5, 20, 45, 70]), byDay: 3, atNight: 250 },
+    (given) =>
+      expectServed(given, { waitMs: 10 * given.holdMs + roundTrips * given.roundTripMs, minGapMs: 0 }),
+  );
+}
 
 // The looping host only pauses once a second, until it has seen that another host wants the lock. It never
 // sees a turn that fits into its pause.
 itHolds(
   "without a wait queue, a near host that asks every two seconds gets four of five",
-  { scenario: scenarioOn(["MySQL"], [1, 5]), byDay: 4 },
+  { scenario: scenarioOn("MySQL", [1, 5]), byDay: 4, atNight: 250 },
   (given) => expectServed(given, { waitMs: 10 * given.holdMs + 2_000, minGapMs: 2_000 }),
 );
 
@@ -112,3 +120,19 @@ async function expectServed(
   await world.wait(Promise.all(loops));
   expect(share).toBeGreaterThanOrEqual(SHARE);
 }
+
+test("a looping host's tries leave the vote of a server without a queue to a distant waiter", async () => {
+  const [holdMs, roundTripMs] = [10, 45];
+  await expectServed(
+    {
+      seed: 0,
+      quorum: "mixed",
+      contest: "three permits",
+      roundTripMs,
+      holdMs,
+      backlog: 0,
+      endedBy: "waitMs",
+    },
+    { waitMs: 10 * (holdMs + roundTripMs), minGapMs: 0 },
+  );
+});

@@ -130,9 +130,11 @@ export class Line {
 
       const first = this.#first();
       if (first === undefined) return;
+      // Tickets come first, because a permit that is reserved for another host looks free. Repeated tries
+      // would keep taking its vote on a server without a queue, which that host needs.
+      this.#takeTickets(seen, first);
       for (const key of this.#group.byChance())
         if (seen.get(key) === "free" && first.pauseMs(key) === 0) this.#try(key);
-      this.#takeTickets(seen, first);
     }
   }
 
