@@ -136,6 +136,7 @@ await describeWithServers(
         await expect(checkMysqlToken(billing, stale, options as never)).rejects.toMatchObject({
           code: "INVALID_OPTION",
           option: "table",
+          message: expect.stringContaining("with its database"),
         });
       }
 
