@@ -122,7 +122,7 @@ async function expectServed(
 }
 
 test("a looping host's tries leave the vote of a server without a queue to a distant waiter", async () => {
-  const [holdMs, roundTripMs] = [10, 45];
+  const [holdMs, roundTripMs] = [10, 45] as const;
   await expectServed(
     {
       seed: 0,
