@@ -262,8 +262,8 @@ const FORWARDING = "moved:";
  * only itself. A move back to A would look like an interrupted change of settings, and leave B granting
  * locks.
  *
- * It may only be written once the old memberships have lost their quorum for good, since it no longer names
- * them.
+ * It may only be written once the old memberships have permanently lost their quorum, since it no longer
+ * names them.
  */
 export function forwarding(
   server: ChangedServer,
