@@ -12,7 +12,7 @@ import { STOP_SIGNALS } from "./stop-with-npm.mjs";
 import { createTools } from "./tools.mjs";
 
 /** More than twice what the slowest case takes on an idle machine. */
-const MAX_CASE_MS = 720_000;
+const MAX_CASE_MS = 1_500_000;
 const MAIN = fileURLToPath(new URL("run.mjs", import.meta.url));
 const RESULTS = fileURLToPath(new URL("results.json", import.meta.url));
 

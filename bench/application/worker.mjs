@@ -72,10 +72,10 @@ async function lockManyKeys({ size, ms }) {
 
 /**
  * Makes each call at its time, whether or not earlier ones have finished. Resolves to how long each has
- * waited.
+ * waited, and to the CPU time that they have taken together.
  */
 async function replay({ calls, waitMs }) {
-  const startedAt = performance.now();
+  const [startedAt, cpuBefore] = [performance.now(), cpuMs()];
   const make = async ({ atMs, method, args, workMs }) => {
     await sleep(atMs);
     // From when the call was due, so that a lock that keeps the event loop busy can't hide the delay.
@@ -96,7 +96,7 @@ async function replay({ calls, waitMs }) {
   };
   const outcomes = await Promise.all(calls.map(make));
   await untilIdle();
-  return outcomes;
+  return { outcomes, cpuMs: cpuMs() - cpuBefore };
 }
 
 /** Resolves to the added latency: the duration of the call, minus that of the work. */

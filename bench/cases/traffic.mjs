@@ -7,11 +7,16 @@ import { ADVISORY, BARE_MAJORITY } from "../application/locks.mjs";
 import { startSetup } from "../application/setups.mjs";
 import { OURS } from "../libraries.mjs";
 import { median, quantile } from "../figures.mjs";
+import { compare } from "../measure.mjs";
 
 const WAIT_MS = 500;
 const RUN_MS = 3_000;
+const ROUNDS = 3;
 /** Opens the connections that waiters need, and runs the code for waiting. */
 const WARM_UP_MS = 800;
+const FIGURES = ["median wait, ms", "p95, ms", "refused, %", "CPU per call, ms"];
+
+const drawPermit = (key) => ({ method: "usingPermit", args: [key, 20] });
 
 /**
  * `rates` are in calls per second, and end near what an ideal queue could serve. `draw` makes a call on the
@@ -23,7 +28,7 @@ const WORKLOADS = [
     titles: { using: "Mutex" },
     locks: { "three Redis": [OURS, "redis-semaphore"] },
     workMs: 20,
-    rates: [15, 30, 40, 50],
+    rates: [15, 40, 50],
     draw: (key) => ({ method: "using", args: [key] }),
   },
   {
@@ -39,16 +44,25 @@ const WORKLOADS = [
     titles: { usingPermit: "Semaphore of 20" },
     // No peer has a semaphore for the mixed quorum. The nearest one also survives the loss of a server.
     locks: { "mixed quorum": [OURS], "three Redis": [OURS, "redis-semaphore"] },
+    // Long work fills the permits at rates that leave the processors mostly idle.
+    workMs: 400,
+    runMs: 6_000,
+    rates: [15, 40, 50],
+    draw: drawPermit,
+  },
+  {
+    titles: { usingPermit: "The same, short of CPU time" },
+    locks: { "mixed quorum": [OURS] },
     workMs: 100,
-    rates: [60, 120, 160, 200],
-    draw: (key) => ({ method: "usingPermit", args: [key, 20] }),
+    rates: [200],
+    draw: drawPermit,
   },
   {
     titles: { usingAll: "5 of 100 keys" },
     // redlock is at its best on one server, where it takes all keys atomically and no vote can split.
     locks: { "one Redis": [OURS, "redlock"] },
     workMs: 100,
-    rates: [30, 60, 80, 100],
+    rates: [30, 60, 100],
     draw(key, random) {
       const keys = new Set();
       while (keys.size < 5) keys.add(`${key}:${Math.floor(100 * random())}`);
@@ -59,7 +73,7 @@ const WORKLOADS = [
     titles: { reading: "Read lock", writing: "Write lock" },
     locks: { PostgreSQL: [OURS, ADVISORY] },
     workMs: 50,
-    rates: [50, 100, 140, 180],
+    rates: [50, 140, 180],
     draw: (key, _, number) => ({ method: number % 20 === 10 ? "writing" : "reading", args: [key] }),
   },
 ];
@@ -87,45 +101,57 @@ export function busyKey(tools) {
 async function measureWorkloads(workloads, tools) {
   const rows = [];
   for (const workload of workloads) {
-    const runs = await tools.scope(() => measureWorkload(workload, tools));
+    const results = await tools.scope(() => measureWorkload(workload, tools));
     for (const [method, title] of Object.entries(workload.titles)) {
-      for (const { rate, setup, library, outcomes } of runs) {
-        const figures = summarize(outcomes.filter((outcome) => outcome.method === method));
-        rows.push([title, setup, workload.workMs, rate, library, ...figures]);
+      for (const { rate, setup, library, summary } of results) {
+        const figures = FIGURES.map((figure) => summary(`${method}: ${figure}`));
+        const calls = summary(`${method}: calls`).median;
+        rows.push([title, setup, workload.workMs, rate, library, calls, ...figures]);
       }
       tools.progress(title);
     }
   }
-  const figures = ["calls", "median wait, ms", "p95, ms", "refused, %"];
-  return { columns: ["workload", "servers", "work, ms", "calls/s", "lock", ...figures], rows };
+  return { columns: ["workload", "servers", "work, ms", "calls/s", "lock", "calls", ...FIGURES], rows };
 }
 
-/** Resolves to the best run of each library on each setup, at each rate. */
+/** Resolves to the rounds of each library's best variant on each setup, at each rate. */
 async function measureWorkload(workload, tools) {
-  const subjects = [];
+  const { subjects, fleets } = await startSubjects(workload, tools);
+  const ms = tools.quick ? 400 : (workload.runMs ?? RUN_MS);
+
+  const results = [];
+  for (const rate of workload.rates) {
+    const turnOf = (hosts) => async () => figuresOf(await replay(drawCalls(workload, { rate, ms }), hosts));
+    const turns = Object.fromEntries(Object.entries(fleets).map(([name, hosts]) => [name, turnOf(hosts)]));
+    const { of, summary } = await compare(turns, { rounds: tools.quick ? 1 : ROUNDS, warmUp: false });
+
+    for (const { setup, library, variants } of subjects) {
+      const [best] = variants.toSorted(
+        (a, b) => of(a, "refusals") - of(b, "refusals") || of(a, "totalWaitMs") - of(b, "totalWaitMs"),
+      );
+      results.push({ rate, setup, library, summary: (field) => summary(best, field) });
+    }
+  }
+  return results;
+}
+
+/** A subject is a library on a setup. Its `variants` are the names of its `fleets`. */
+async function startSubjects(workload, tools) {
+  const [subjects, fleets] = [[], {}];
   for (const [setup, libraries] of Object.entries(workload.locks)) {
     const { variantsOf, startApplication } = await startSetup(setup, tools);
     for (const library of libraries) {
-      const fleets = [];
+      const variants = [];
       for (const variant of variantsOf(library)) {
+        const name = JSON.stringify({ setup, ...variant });
         const startHost = () => startApplication({ ...variant, waitMs: WAIT_MS });
-        fleets.push(await startFleet(workload, startHost, tools));
+        fleets[name] = await startFleet(workload, startHost, tools);
+        variants.push(name);
       }
-      subjects.push({ setup, library, fleets });
+      subjects.push({ setup, library, variants });
     }
   }
-
-  const bestRuns = [];
-  for (const rate of workload.rates) {
-    for (const { setup, library, fleets } of subjects) {
-      const runs = [];
-      for (const hosts of fleets)
-        runs.push(await replay(drawCalls(workload, { rate, ms: tools.quick ? 400 : RUN_MS }), hosts));
-      const [best] = runs.toSorted((a, b) => refusals(a) - refusals(b) || totalWaitMs(a) - totalWaitMs(b));
-      bestRuns.push({ rate, setup, library, outcomes: best });
-    }
-  }
-  return bestRuns;
+  return { subjects, fleets };
 }
 
 /** Resolves to the processes that share a run's calls, once they have warmed up. */
@@ -139,7 +165,7 @@ let runCount = 0;
 
 /**
  * Poisson arrivals with a fixed total, so that a short run has exactly its rate. The seed gives every library
- * the same calls, but each run has a lock of its own.
+ * the same calls in every round, but each run has a lock of its own.
  */
 function drawCalls({ draw, workMs }, { rate, ms }) {
   const key = `run-${++runCount}`;
@@ -153,18 +179,29 @@ function drawCalls({ draw, workMs }, { rate, ms }) {
 
 async function replay(calls, hosts) {
   const shareOf = (host) => calls.filter((_, number) => number % hosts.length === host);
-  const outcomes = hosts.map(({ ask }, host) => ask("replay", { calls: shareOf(host), waitMs: WAIT_MS }));
-  return (await Promise.all(outcomes)).flat();
+  const shares = await Promise.all(
+    hosts.map(({ ask }, host) => ask("replay", { calls: shareOf(host), waitMs: WAIT_MS })),
+  );
+  return {
+    outcomes: shares.flatMap(({ outcomes }) => outcomes),
+    cpuMs: shares.reduce((total, { cpuMs }) => total + cpuMs, 0),
+  };
 }
 
-function summarize(outcomes) {
-  const waits = outcomes.map(({ waitedMs }) => waitedMs);
-  return [
-    outcomes.length,
-    median(waits),
-    quantile(waits, 0.95),
-    (100 * refusals(outcomes)) / outcomes.length,
-  ];
+/** The figures of one run: those that choose the best variant, and those of each method's row. */
+function figuresOf({ outcomes, cpuMs }) {
+  const figures = { refusals: refusals(outcomes), totalWaitMs: totalWaitMs(outcomes) };
+  for (const method of new Set(outcomes.map((outcome) => outcome.method))) {
+    const own = outcomes.filter((outcome) => outcome.method === method);
+    const waits = own.map(({ waitedMs }) => waitedMs);
+    figures[`${method}: calls`] = own.length;
+    figures[`${method}: median wait, ms`] = median(waits);
+    figures[`${method}: p95, ms`] = quantile(waits, 0.95);
+    figures[`${method}: refused, %`] = (100 * refusals(own)) / own.length;
+    // The methods share their processes, so this covers all calls.
+    figures[`${method}: CPU per call, ms`] = cpuMs / outcomes.length;
+  }
+  return figures;
 }
 
 function refusals(outcomes) {

@@ -13,7 +13,11 @@ const PANEL_WIDTH = WIDTH / FIGURES.length;
 const SMALL = { color: LIGHT.muted, fontSize: 12 };
 
 export function trafficChart(results) {
-  const workloads = [...new Set(results.map(({ workload }) => workload))].map((name, i) => ({
+  // A workload with a single row has no curve.
+  const names = [...new Set(results.map(({ workload }) => workload))].filter(
+    (name) => results.filter(({ workload }) => workload === name).length > 1,
+  );
+  const workloads = names.map((name, i) => ({
     ...workloadOf(name, results),
     top: ROWS_TOP + i * ROW_HEIGHT,
   }));
