@@ -96,7 +96,8 @@ await describeWithServer("mongodb-8", "the caller's client", () => {
     const of = (...names: readonly string[]): readonly Readonly<Record<string, unknown>>[] =>
       sent.filter((command) => names.some((name) => name in command));
     expect(of("insert", "update").length).toBeGreaterThanOrEqual(5);
-    for (const command of of("insert", "update")) {
+    expect(of("createIndexes")).toHaveLength(1);
+    for (const command of of("createIndexes", "insert", "update")) {
       // This server is standalone. For a replica set, see replication.slow.test.ts.
       expect(command["writeConcern"]).toEqual({ w: 1, j: command !== release });
     }
