@@ -13,7 +13,7 @@ const WAIT_MS = 500;
 const RUN_MS = 3_000;
 const ROUNDS = 3;
 /** Opens the connections that waiters need, and runs the code for waiting. */
-const WARM_UP_MS = 800;
+const WARM_UP_MS = 2_000;
 const FIGURES = ["median wait, ms", "p95, ms", "refused, %", "CPU per call, ms"];
 
 const drawPermit = (key) => ({ method: "usingPermit", args: [key, 20] });
