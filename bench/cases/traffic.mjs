@@ -44,7 +44,7 @@ const WORKLOADS = [
     titles: { usingPermit: "Semaphore of 20" },
     // No peer has a semaphore for the mixed quorum. The nearest one also survives the loss of a server.
     locks: { "mixed quorum": [OURS], "three Redis": [OURS, "redis-semaphore"] },
-    // Long work fills the permits at rates that leave the processors mostly idle.
+    // Long work fills the permits at rates that leave CPU time to spare.
     workMs: 400,
     runMs: 6_000,
     rates: [15, 40, 50],
