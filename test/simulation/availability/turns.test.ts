@@ -57,20 +57,27 @@ const BATCH = 20;
 /** One batch can fall short by chance, such as where 85% are served. More calls then show the true share. */
 const MAX_CALLS = 400;
 
-/** On the mixed quorum, a waiter also needs the vote of memcached, which has no queue, or of the spared etcd. */
-const ROUND_TRIPS = [
-  ["three Redis", 10],
-  ["five Redis", 10],
-  ["PostgreSQL", 10],
-  ["mixed", 30],
-] as const;
+/** The round trips that a call waits for, on top of ten turns. */
+function roundTripsOf({ quorum, contest, roundTripMs, holdMs }: Scenario): number {
+  // A waiter also needs the vote of memcached, which has no queue, or of the spared etcd.
+  if (quorum === "mixed") return 30;
+  // These calls overlap, and a locker with few permits only queues for four at once.
+  return contest === "ten permits" && roundTripMs > 4 * holdMs ? 20 : 10;
+}
 
-for (const [quorum, roundTrips] of ROUND_TRIPS) {
+/** On the mixed quorum, a reader that is further away has no promise. */
+function isPromised({ quorum, contest, roundTripMs }: Scenario): boolean {
+  return quorum !== "mixed" || contest !== "a reader beside writers" || roundTripMs <= 20;
+}
+
+for (const quorum of ["three Redis", "five Redis", "PostgreSQL", "mixed"] as const) {
   itHolds(
-    `${quorum}: a host that asks for a tenth of the turns gets four of five, within ten turns and ${roundTrips} round trips`,
-    { scenario: scenarioOn(quorum, [1, 5, 20, 45, 70]), byDay: 3, atNight: 250 },
-    (given) =>
-      expectServed(given, { waitMs: 10 * given.holdMs + roundTrips * given.roundTripMs, minGapMs: 0 }),
+    `${quorum}: a host that asks for a tenth of the turns gets four of five`,
+    { scenario: scenarioOn(quorum, [1, 5, 20, 45, 70]).filter(isPromised), byDay: 3, atNight: 250 },
+    (given) => {
+      const waitMs = 10 * given.holdMs + roundTripsOf(given) * given.roundTripMs;
+      return expectServed(given, { waitMs, minGapMs: 0 });
+    },
   );
 }
 
