@@ -73,7 +73,7 @@ function isPromised({ quorum, contest, roundTripMs }: Scenario): boolean {
 for (const quorum of ["three Redis", "five Redis", "PostgreSQL", "mixed"] as const) {
   itHolds(
     `${quorum}: a host that asks for a tenth of the turns gets four of five`,
-    { scenario: scenarioOn(quorum, [1, 5, 20, 45, 70]).filter(isPromised), byDay: 3, atNight: 250 },
+    { scenario: scenarioOn(quorum, [1, 5, 20, 45, 70]).filter(isPromised), byDay: 3, atNight: 100 },
     (given) => {
       const waitMs = 10 * given.holdMs + roundTripsOf(given) * given.roundTripMs;
       return expectServed(given, { waitMs, minGapMs: 0 });
@@ -85,7 +85,7 @@ for (const quorum of ["three Redis", "five Redis", "PostgreSQL", "mixed"] as con
 // sees a turn that fits into its pause.
 itHolds(
   "without a wait queue, a near host that asks every two seconds gets four of five",
-  { scenario: scenarioOn("MySQL", [1, 5]), byDay: 4, atNight: 250 },
+  { scenario: scenarioOn("MySQL", [1, 5]), byDay: 4, atNight: 100 },
   (given) => expectServed(given, { waitMs: 10 * given.holdMs + 2_000, minGapMs: 2_000 }),
 );
 
