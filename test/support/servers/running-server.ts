@@ -2,11 +2,10 @@
 // the test.
 import { randomBytes } from "node:crypto";
 import { chownSync, existsSync, readFileSync } from "node:fs";
-import { mkdtemp, rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { rm } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import { resolveServer, type ResolvedServer, type ServerName } from "../../../scripts/servers.mjs";
+import { newDataFolder } from "./data-folder.js";
 import { freePort, PortTaken } from "./free-port.js";
 import { logOf, startBody, type Body } from "./server-body.js";
 import { GiveUp, waitUntil } from "./wait-until.js";
@@ -51,7 +50,7 @@ export interface Kind {
   /** Who runs it, if not this user. */
   readonly uid?: number | undefined;
   /** The program at a place where that user can read it. */
-  readonly program?: (found: ResolvedServer, dir: string) => Promise<string>;
+  readonly program?: (found: ResolvedServer) => Promise<string>;
   /** How many it listens on beside the one that clients use. */
   readonly furtherPorts?: number;
   readonly keepsData: boolean;
@@ -103,10 +102,10 @@ const startAttempts = 20;
 export async function startKind(kind: Kind): Promise<Started> {
   const resolved = await resolveServer(kind.server);
   if ("missing" in resolved) throw new Error(resolved.missing);
-  const dir = await mkdtemp(join(tmpdir(), "quorum-lock-server-"));
+  const dir = await newDataFolder();
   try {
     if (kind.uid !== undefined) chownSync(dir, kind.uid, kind.uid);
-    const command = (await kind.program?.(resolved, dir)) ?? resolved.command;
+    const command = (await kind.program?.(resolved)) ?? resolved.command;
     const found = { ...resolved, command };
     const { seat, body } = await startSomewhere(kind, { found, dir });
     return running({ kind, seat, first: body });

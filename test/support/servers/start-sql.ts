@@ -42,8 +42,7 @@ export async function startPostgres(
     port: options.port,
     keepsData: true,
     uid: UNPRIVILEGED,
-    program: async ({ origin, command }, dir) =>
-      origin === "docker" ? command : reachable(command, { top: join(serversFolder, server), dir }),
+    program: async (found) => (found.origin === "docker" ? found.command : reachable(found)),
     portTaken: /address already in use/i,
     url: ({ port }) => `postgres://postgres@127.0.0.1:${port}/postgres`,
     args: (seat) => [
@@ -215,10 +214,8 @@ async function mariadbTables(found: ResolvedServer): Promise<string> {
 }
 
 /** A checkout may lie in a folder that is closed to the user who is to run the server. */
-async function reachable(
-  command: string,
-  { top, dir }: { readonly top: string; readonly dir: string },
-): Promise<string> {
+async function reachable({ name, version, command }: ResolvedServer): Promise<string> {
+  const top = join(serversFolder, name);
   if (UNPRIVILEGED === undefined || !existsSync(top)) return command;
   // The compiled harness reaches the cache through a symbolic link, but the script that found `command` may
   // not.
@@ -229,8 +226,15 @@ async function reachable(
     await run(command, ["--version"], { uid: UNPRIVILEGED, gid: UNPRIVILEGED, cwd: "/", ...INIT });
     return command;
   } catch {
-    cpSync(top, join(dir, "program"), { recursive: true, verbatimSymlinks: true });
-    return join(dir, "program", inside);
+    // Not beside the data, whose file system may not run programs.
+    const copy = join(TEMPLATES, `program-${name}-${version}`);
+    if (!existsSync(copy)) {
+      await withScratch(TEMPLATES, async (dir) => {
+        cpSync(top, join(dir, "program"), { recursive: true, verbatimSymlinks: true });
+        await placeFolder(join(dir, "program"), copy);
+      });
+    }
+    return join(copy, inside);
   }
 }
 

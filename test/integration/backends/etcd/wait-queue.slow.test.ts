@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, vi } from "vitest";
 import type { Locker } from "../../../../src/core/api/locker.js";
+import { RESERVATION_MS } from "../../../../src/core/protocol/key-queue.js";
 import { etcd } from "../../../../src/backends/etcd.js";
 import { TICKET_LEASE_MS } from "../../../../src/backends/etcd/ticket-lease.js";
 import { ALICE, BOB, eventually, grant } from "../../../support/kit.js";
@@ -66,12 +67,18 @@ await describeWithServer("etcd-3.5", "waiters on etcd", () => {
     expect(await world.tickets()).toEqual([]);
   });
 
-  test("keep a host that has just released from taking the key again", async ({ world }) => {
-    const [busy, waiter] = [await world.host(), await world.host()];
+  test("keep a host that has just released from taking the key again during their reservation", async ({
+    world,
+  }) => {
+    const busy = await world.host();
     const lease = await busy.acquire("k");
-    const { done } = await world.lineUp(() => waiter.withLock("k", ({ token }) => token));
+    // A live one would have to be quicker than the reservation, which no server can promise.
+    await world.addDeadWaiters(1);
+
+    const releasingAtMs = performance.now();
     await lease.release();
-    expect(await busy.withLock("k", ({ token }) => token)).toBeGreaterThan(await done);
+    const grantedAtMs = await busy.withLock("k", () => performance.now());
+    expect(grantedAtMs - releasingAtMs).toBeGreaterThanOrEqual(RESERVATION_MS);
   });
 
   test("leave the key to the first one, even if it is far away", async ({ world, after }) => {

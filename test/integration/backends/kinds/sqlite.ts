@@ -1,15 +1,15 @@
 /** SQLite in files. It has no server, and so no faults of one. */
-import { mkdir, mkdtemp, readdir, rm, symlink } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { mkdir, readdir, rm, symlink } from "node:fs/promises";
 import { join } from "node:path";
 import Database from "libsql";
 import { sqlite } from "../../../../src/backends/sqlite.js";
 import type { SqliteFile } from "../../../../src/backends/sqlite/client.js";
+import { newDataFolder } from "../../../support/servers/data-folder.js";
 import type { Running, Store } from "../every/store.js";
 import { other, same, type OptionTable } from "../every/option-table.js";
 
 async function startFolder(): Promise<Running> {
-  const dir = await mkdtemp(join(tmpdir(), "quorum-lock-sqlite-"));
+  const dir = await newDataFolder();
   return {
     dir,
     url: `sqlite:${join(dir, "locks.db")}`,

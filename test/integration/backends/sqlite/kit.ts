@@ -1,6 +1,5 @@
 /** Files, sessions and fake hosts for the tests of this folder. */
-import { mkdtemp, rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import Database from "libsql";
 import type { BackendSession, Deployment } from "../../../../src/core/store/backend.js";
@@ -10,6 +9,7 @@ import { thisHost, type Host } from "../../../../src/backends/sqlite/host.js";
 import { createSqliteStore } from "../../../../src/backends/sqlite/store.js";
 import { sqlite, type SqliteBackendOptions } from "../../../../src/backends/sqlite.js";
 import { DEPLOYMENT, putInService, test as redisTest } from "../../../support/kit.js";
+import { newDataFolder } from "../../../support/servers/data-folder.js";
 
 interface Kit {
   /** A path where no file exists. */
@@ -28,7 +28,7 @@ interface Kit {
 
 export const test = redisTest.extend<Kit>({
   path: async ({ after }, use) => {
-    const folder = await mkdtemp(join(tmpdir(), "quorum-lock-sqlite-"));
+    const folder = await newDataFolder();
     after(() => rm(folder, { recursive: true, force: true }));
     await use(join(folder, "locks.db"));
   },
