@@ -1,4 +1,4 @@
-import { describe, test } from "vitest";
+import { describe, onTestFinished, test } from "vitest";
 import { fc } from "../../support/fast-check.js";
 
 interface Scenarios<Scenario> {
@@ -14,8 +14,15 @@ export function itHolds<Scenario>(
   { scenario, byDay, atNight = 1_000 }: Scenarios<Scenario>,
   check: (scenario: Scenario) => Promise<void>,
 ): void {
-  const assert = (numRuns: number) => (): Promise<void> =>
-    fc.assert(fc.asyncProperty(scenario, check), { numRuns, unbiased: true, includeErrorInReport: true });
+  const assert = (numRuns: number) => (): Promise<void> => {
+    // Refused attempts create thousands of errors, and nobody reads their stacks.
+    const { stackTraceLimit } = Error;
+    Error.stackTraceLimit = 0;
+    onTestFinished(() => void (Error.stackTraceLimit = stackTraceLimit));
+
+    const property = fc.asyncProperty(scenario, check);
+    return fc.assert(property, { numRuns, unbiased: true, includeErrorInReport: true });
+  };
 
   test(name, assert(byDay));
   describe("in more scenarios", { tags: ["nightly"] }, () => test(name, assert(atNight)));

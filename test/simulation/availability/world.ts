@@ -1,5 +1,4 @@
 /** Servers in virtual time, and hosts with default options at any distance from them. */
-import { afterAll, beforeAll } from "vitest";
 import { memory, type MemoryBackend } from "../../../src/backends/memory.js";
 import { createLocker, type Backend, type Locker } from "../../../src/index.js";
 import {
@@ -27,11 +26,6 @@ const QUORUMS = {
   PostgreSQL: [POSTGRES],
   MySQL: [MYSQL],
 } satisfies Record<string, readonly Traits[]>;
-
-// Refused attempts create thousands of errors, and nobody reads their stacks.
-const { stackTraceLimit } = Error;
-beforeAll(() => void (Error.stackTraceLimit = 0));
-afterAll(() => void (Error.stackTraceLimit = stackTraceLimit));
 
 export type QuorumName = keyof typeof QUORUMS;
 

@@ -2,8 +2,6 @@
  * Gives each test file modules of its own where files share a process. Otherwise state, mocks and hooks of a
  * module would reach the next file, or be missing there. Packages stay loaded.
  */
-import { beforeAll, vi } from "vitest";
-import { trackAsyncStorages } from "./async-storages.js";
+import { vi } from "vitest";
 
 vi.resetModules();
-beforeAll(trackAsyncStorages);
