@@ -3,7 +3,6 @@ import { inspect } from "node:util";
 import { describe, expect, test } from "vitest";
 import type { Lease } from "../../../../../src/index.js";
 import { fc } from "../../../../support/fast-check.js";
-import { BOB } from "../../../../support/kit.js";
 import { createStage, startedClient, startedStage, type ClientOptions } from "../stage.js";
 
 const TTL_MS = 20_000;
@@ -47,7 +46,7 @@ describe("detach", () => {
   test("waits for a rival's passing vote to leave a member that hedging has skipped", async () => {
     const { lease, session, owners, wait } = await setUp({ fanOut: "auto" });
     const skipped = session((await owners(KEY)).indexOf(undefined));
-    const vote = await skipped.acquire({ key: KEY, owner: BOB, ttlMs: 300, proposal: 1n });
+    const vote = await skipped.acquire({ key: KEY, owner: "b".repeat(32), ttlMs: 300, proposal: 1n });
     expect(vote.kind).toBe("granted");
     await wait(lease.detach());
     expect(new Set(await owners(KEY)).size).toBe(1);

@@ -1,14 +1,13 @@
 /** The warning that an application without a logger gets while a call waits. */
 import { Redis } from "ioredis";
 import { MongoClient } from "mongodb";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { createLocker } from "../../../../../src/core/api/create-locker.js";
 import { memory } from "../../../../../src/backends/memory.js";
 import { mongodb } from "../../../../../src/backends/mongodb.js";
 import { redis } from "../../../../../src/backends/redis.js";
 import { useVirtualProcess } from "../virtual-process.js";
 import { captureWarnings } from "../../../../support/capture-warnings.js";
-import { eventually } from "../../../../support/kit.js";
 
 const LIMIT = { limitMs: 60_000 };
 
@@ -33,7 +32,7 @@ test.each([
   await refused;
   await time.advance(1_500);
   // The warning follows an attempt, and a driver fails that in real time.
-  await eventually("the warning", async () => warnings.length > 0);
+  await vi.waitUntil(() => warnings.length > 0, { timeout: 20_000 });
   expect(warnings).toEqual([
     expect.stringMatching(
       /^still waiting: no quorum .*: (redis|mongodb):127\.0\.0\.1:1 failed .*ECONNREFUSED/,
