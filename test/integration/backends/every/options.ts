@@ -90,10 +90,11 @@ async function runTrial(
   nearService.kill();
   const lease = await service.locker.acquire(key);
   kit.after(() => lease.release());
-  const { value: second, error } = await timed(worker.acquire(key, { waitMs: 200 }));
+  // At the end of a wait, the store would have only 100 ms for its last reply.
+  const { value: second, error } = await timed(worker.acquire(key, { waitMs: 0 }));
   lease.assertHeld();
   expect(second?.token, "the token of a second holder").toBeUndefined();
-  expect(error).toMatchObject({ code: "LOCK_HELD" });
+  expect(error, String(error)).toMatchObject({ code: "LOCK_HELD" });
 }
 
 async function startService(store: StoreOfKind, after: After): Promise<Service> {
