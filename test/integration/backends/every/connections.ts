@@ -28,7 +28,8 @@ export function itSurvivesBrokenConnections(test: TestAPI<Kit>, { repeatsRefused
       await crowd(session);
       await sleep(WORKED_MS);
       proxy.drop();
-      await sleep(ms);
+      // Without a turn of the event loop, as after a job that has blocked it, no socket has noticed.
+      if (ms > 0) await sleep(ms);
       const first = await attempt(session);
       if (first.fault !== undefined) await grant(session, freshKey());
       await expectClean(session, [first]);
