@@ -145,7 +145,16 @@ await describeWithServer("redis-7", "a Sentinel that isn't listed", () => {
     await eventually("connected", () => opened.status());
 
     const joined = await sentinel(monitor(primary));
-    await eventually("it is learned", async () => heardOf.has(`127.0.0.1:${joined.port}`));
+    // A peer is announced, and translated, before the Sentinel has connected to it. Only then is it learned.
+    await eventually("the listed one has connected to it", async () => {
+      const peers = String(await listed.cli("SENTINEL", "SENTINELS", "main"));
+      return peers.includes(String(joined.port)) && !peers.includes("disconnected");
+    });
+    // The first poll may have been under way already.
+    for (let poll = 0; poll < 2; poll++) {
+      heardOf.clear();
+      await eventually("a poll reports it", async () => heardOf.has(`127.0.0.1:${joined.port}`));
+    }
 
     await Promise.all([listed.kill(), primary.kill()]);
     await joined.cli("SENTINEL", "REMOVE", "main");
