@@ -200,11 +200,19 @@ export async function grant(
   return reply.fence;
 }
 
+/** Resolves when the session's dial has ended. A request only waits for its first second. */
+export async function dialed({ connectivity }: BackendSession): Promise<void> {
+  connectivity?.connect();
+  const state = connectivity?.state();
+  if (state?.kind === "dialing") await state.ended;
+}
+
 /** Sets up the backend with the session's own membership, and without a quarantine. */
 export async function putInService(
   session: BackendSession,
   deployment: Deployment = (session as unknown as { readonly deployment: Deployment }).deployment,
 ): Promise<void> {
+  await dialed(session);
   const { kind, identity } = await session.status();
   const { incarnation, membership = toStored(membershipOf(deployment)) } = identity;
   if (kind !== "in-service")

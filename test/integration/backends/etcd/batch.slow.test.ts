@@ -1,5 +1,5 @@
 /** Batches of transactions. Each transaction has the result that it would have alone. */
-import type { Etcd3 } from "etcd3";
+import type { Etcd3, IOptions } from "etcd3";
 import { expect } from "vitest";
 import { etcd } from "../../../../src/backends/etcd.js";
 import type { AcquireReply, BackendSession } from "../../../../src/core/store/backend.js";
@@ -25,10 +25,12 @@ interface Watched {
 
 const AT_ONCE = 100;
 
-const test = etcdTest.extend<{ watched: (server: RunningServer) => Promise<Watched> }>({
+const test = etcdTest.extend<{
+  watched: (server: RunningServer, options?: Partial<IOptions>) => Promise<Watched>;
+}>({
   watched: async ({ client, session }, use) => {
-    await use(async (server) => {
-      const opened = session(etcd(client(server)));
+    await use(async (server, options) => {
+      const opened = session(etcd(client(server, options)));
       await putInService(opened);
       const own = adaptersClient();
       const sent = { reads: 0, writes: 0, largest: 0, refused: 0 };
@@ -115,14 +117,17 @@ await describeWithServers(["etcd-3.5", "etcd-3.4"], "transactions of one turn", 
   });
 
   test("fail alone where a foreign value is too large for the answer", async ({ server, watched }) => {
-    const { session, client } = await watched(await server(name));
+    // The default limit is 4 MB, which a busy machine doesn't receive in time.
+    const grpcOptions = { "grpc.max_receive_message_length": 40_000 };
+    const { session, client, sent } = await watched(await server(name), { grpcOptions });
     const large = ["one", "two", "three", "four"];
-    for (const key of large) await client.put(`ql/l/${key}`).value(Buffer.alloc(1_200_000, "x"));
+    for (const key of large) await client.put(`ql/l/${key}`).value(Buffer.alloc(12_000, "x"));
     const foreign = large.map((key) => ask(session, key));
     const others = Array.from({ length: 20 }, (_, i) => ask(session, `k${i}`));
     await Promise.all(foreign.map((each) => expectFault(each, "BACKEND_WRONG_TYPE")));
     const kinds = (await Promise.all(others)).map(({ kind }) => kind);
     expect(new Set(kinds)).toEqual(new Set(["granted"]));
+    expect(sent.refused).toBeGreaterThan(0);
   });
 
   test("are sent one by one to an etcd with a small --max-txn-ops", async ({ server, watched }) => {

@@ -22,7 +22,8 @@ const newest: Store = {
   lists: ["conformance", "faults", "recipes", "example", "deployment"],
   closesAtOnce: false,
   sharesRequests: true,
-  atOnce: 8,
+  // Each case creates a database, which holds up the requests of the others.
+  atOnce: 4,
   connect({ host, port, place, connectTimeoutMs }, after) {
     const client = new MongoClient(`mongodb://${host}:${port}`, {
       connectTimeoutMS: connectTimeoutMs ?? 30_000,
