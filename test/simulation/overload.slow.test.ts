@@ -47,20 +47,20 @@ test.each(["redis", "postgres"] as const)(
   (store) => expectNoHarm({ store }),
 );
 
-test("handlers that overload three servers leave a turn for the background jobs of their process", async () => {
-  const handlers = {
-    hosts: 1,
-    servers: [SLOW, SLOW, SLOW],
-    waitMs: 1_000,
-    signalsMs: [3_000],
-    callsPerSecond: 75,
-  };
-  const { share, longestJobWaitMs } = await run({ ...handlers, backgroundJobs: {}, adaptMs: 10_000 });
-  expect(share).toBeGreaterThan(0.7);
-  expect(longestJobWaitMs).toBeLessThan(15_000);
-});
-
 describe("under other loads", { tags: ["nightly"] }, () => {
+  test("handlers that overload three servers leave a turn for the background jobs of their process", async () => {
+    const handlers = {
+      hosts: 1,
+      servers: [SLOW, SLOW, SLOW],
+      waitMs: 1_000,
+      signalsMs: [3_000],
+      callsPerSecond: 75,
+    };
+    const { share, longestJobWaitMs } = await run({ ...handlers, backgroundJobs: {}, adaptMs: 10_000 });
+    expect(share).toBeGreaterThan(0.7);
+    expect(longestJobWaitMs).toBeLessThan(15_000);
+  });
+
   test.each<[string, Partial<OverloadPlan>]>([
     ["one host at six times the capacity", { hosts: 1, callsPerSecond: 150 }],
     ["calls that don't wait", { waitMs: 0, callsPerSecond: 75 }],

@@ -14,5 +14,5 @@ function itJudgesRestartWorlds(worlds: number): void {
   });
 }
 
-itJudgesRestartWorlds(3);
+itJudgesRestartWorlds(1);
 describe("in more worlds", { tags: ["nightly"] }, () => itJudgesRestartWorlds(60));

@@ -180,7 +180,7 @@ test("a route that grows to 150 ms doesn't throttle a host on MySQL", async () =
 });
 
 // Its one connection can't serve all of these calls at that distance.
-test("nor does one that grows to 700 ms", async () => {
+test("nor does one that grows to 700 ms", { tags: ["nightly"] }, async () => {
   const changes = { ...BUSY, waitMs: 10_000, slowMs: 20_000 };
   const outcomes = await overSeeds(5, (seed) => run("mysql", { roundTripMs: 700 }, { ...changes, seed }));
   const [, , median] = outcomes.map(({ slowRate }) => slowRate).sort((a, b) => a - b);
@@ -216,10 +216,14 @@ test("a host recovers from a disk that slows down gradually, although other host
   expect(outcome.lostLeases).toBe(0);
 });
 
-test("a move doesn't stop a host that has more calls than its limit allows", async () => {
-  const changes = { callsPerSecond: 100, waitMs: 10_000, adaptMs: 40_000, slowMs: 60_000 };
-  expect((await run("redis", { roundTripMs: 1_500 }, changes)).slowRate).toBeGreaterThan(40);
-});
+test(
+  "a move doesn't stop a host that has more calls than its limit allows",
+  { tags: ["nightly"] },
+  async () => {
+    const changes = { callsPerSecond: 100, waitMs: 10_000, adaptMs: 40_000, slowMs: 60_000 };
+    expect((await run("redis", { roundTripMs: 1_500 }, changes)).slowRate).toBeGreaterThan(40);
+  },
+);
 
 test("1,500 calls at once on a distant MySQL cost no lease", async () => {
   const changes = { burst: 1_500, waitMs: undefined, slowMs: 60_000 };

@@ -46,7 +46,7 @@ test("a transfer between two busy accounts doesn't spend its wait on giving way"
   expect(refused).toBeLessThanOrEqual(2);
 });
 
-test("without a wait queue, waiting is as quick as a loop of tries", async () => {
+test("without a wait queue, waiting is as quick as a loop of tries", { tags: ["nightly"] }, async () => {
   const waiting = { ...WORKLOADS["one key"], holdMs: 50, calls: 600 };
   const trying: Workload = {
     ...waiting,

@@ -1,4 +1,4 @@
-// `quorum-lock run --permits` and `--leader`.
+// `quorum-lock run --min-hold`, `--permits` and `--leader`.
 import { expect } from "vitest";
 import { initServers } from "../../support/init-servers.js";
 import { describeWithServer } from "../../support/servers/needs.js";
@@ -9,6 +9,25 @@ import { backendsOf, beatsIn, runArgs, test } from "./running-cli.js";
 const PRINT_ENV = 'echo "$QUORUM_LOCK_PERMIT $QUORUM_LOCK_KEY"';
 
 await describeWithServer("redis-7", "quorum-lock run for several hosts", (server) => {
+  test("runs a job once within its minimum hold, and fails a retry after a failed run", async ({
+    cli,
+    redises,
+  }) => {
+    const servers = await redises(3, { server });
+    await initServers(servers);
+    const run = async (key: string, command: readonly string[]): Promise<string> => {
+      const host = cli(runArgs(servers, `--key ${key} --min-hold 10m`, command));
+      return `${await host.exited} ${host.stdout()}${host.stderr()}`.trim();
+    };
+
+    const report = (): Promise<string> => run("report", ["echo", "ran"]);
+    expect((await Promise.all([report(), report(), report()])).sort()).toEqual(["0", "0", "0 ran"]);
+    expect(await report()).toBe("0");
+
+    expect(await run("billing", ["false"])).toMatch(/^1\b/);
+    expect(await run("billing", ["echo", "ran"])).toMatch(/^65 .*the command was not started/);
+  });
+
   test("lets as many commands run at once as there are permits", async ({ cli, redises }) => {
     const servers = await redises(3, { server });
     await initServers(servers);

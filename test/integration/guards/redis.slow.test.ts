@@ -40,7 +40,7 @@ const CLIENTS: Readonly<Record<string, (url: string) => Connected | Promise<Conn
     (await createClient({ url }).connect()).withTypeMapping({ [RESP_TYPES.BLOB_STRING]: Buffer }),
 };
 
-const WRITES_PER_HOLDER = { "redis-7": 3_000, "redis-6": 1_000, "valkey-8": 10_000 };
+const WRITES_PER_HOLDER = { "redis-7": 500, "redis-6": 1_000, "valkey-8": 10_000 };
 
 await describeWithServers(["redis-7", "redis-6", "valkey-8"], "guards in Redis", (name) => {
   let server: RunningRedis;

@@ -185,9 +185,7 @@ async function check(scenario: Scenario): ReturnType<typeof play> {
   return history;
 }
 
-itSurvivesEachFailedRequest(OPERATIONS, {
-  failures: ["it fails, and so do its repeats", "its reply is lost", "its host is cut off for a second"],
-});
+itSurvivesEachFailedRequest(OPERATIONS, { failures: ["its reply is lost"] });
 
 describe("with every failure", { tags: ["nightly"] }, () => {
   const failures = Object.keys(FAILURES) as (keyof typeof FAILURES)[];

@@ -26,11 +26,11 @@ import { staleReleaseCases } from "../../../../src/testing/conformance/stale-rel
 import { tokenCases } from "../../../../src/testing/conformance/token-cases.js";
 import { expectAnswersOfModel } from "../../../unit/testing/conformance/beside-model.js";
 import type { Expiries } from "../../../unit/testing/conformance/expiries.js";
-import { ALICE, eventually, grant, putInService, test as kitTest } from "../../../support/kit.js";
+import { ALICE, dialed, eventually, grant, putInService, test as kitTest } from "../../../support/kit.js";
 import { startTcpProxy, type TcpProxy } from "../../../support/servers/tcp-proxy.js";
 import { addToSummary } from "../../../support/summary.js";
 import { itReportsConflicts } from "./conflicts.js";
-import { itCopesWithLoad } from "./load.js";
+import { itCopesWithLoad, tagsOfLoad } from "./load.js";
 import { expectReadRoundTrips, expectRoundTrips, stopHousekeeping } from "./round-trips.js";
 import { testOnOwnServer, TO_INSPECT } from "./scene.js";
 import { describeStore, freshPlace, start, storesOf, type Running, type Store } from "./store.js";
@@ -112,7 +112,8 @@ function itPassesCases(store: Store, cases: readonly ConformanceCase[]): () => P
   });
 
   for (const each of cases) {
-    test(each.name, { timeout: CASE_TIMEOUT_MS }, async ({ skip }) => {
+    const tags = each.name.includes("many races") ? tagsOfLoad(store) : [];
+    test(each.name, { tags, timeout: CASE_TIMEOUT_MS }, async ({ skip }) => {
       const result = await results.get(each);
       if (result !== undefined && "lacks" in result) skip(`needs ${result.lacks}`);
       if (result !== undefined && "error" in result) expect.fail(result.error);
@@ -354,9 +355,10 @@ async function contextOn(
       lost: async () => void (await (store.wipe?.(server, place) ?? server.restart("lost"))),
       kept: server.keepsData ? () => server.restart("kept") : undefined,
     },
-    open(overrides = {}) {
+    async open(overrides = {}) {
       const session = openSession(backend, { ...DEPLOYMENT, ...overrides });
       sessions.push(session);
+      await dialed(session);
       return session;
     },
     freshKey: () => `key-${++made}`,

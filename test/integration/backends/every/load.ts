@@ -20,6 +20,11 @@ const MAX_REQUESTS_PER_WAVE = 4;
 const keys = (prefix: string, length: number): readonly string[] =>
   Array.from({ length }, (_, i) => `${prefix}-${i}`);
 
+/** Most servers take too long for these by day. */
+export function tagsOfLoad({ runs, isCore }: Store): string[] {
+  return runs === "day" || isCore === true ? [] : ["nightly"];
+}
+
 /** `server` resolves when the server is free for these tests. */
 export function itCopesWithLoad(store: Store, server: () => Promise<Running>): void {
   async function connect(after: After, proxy?: { readonly port: number }): Promise<Backend> {
@@ -39,15 +44,16 @@ export function itCopesWithLoad(store: Store, server: () => Promise<Running>): v
     return locker;
   }
 
-  test("grants 1,000 concurrent acquires of free keys, beginning with its first request", async ({
-    after,
-    locker: make,
-  }) => {
-    const locker = await open({ after, locker: make });
-    const leases = await Promise.all(keys("key", BURST).map((key) => locker.acquire(key)));
-    expect(new Set(leases.map(({ key }) => key)).size).toBe(BURST);
-    await Promise.all(leases.map((lease) => lease.release()));
-  });
+  test(
+    "grants 1,000 concurrent acquires of free keys, beginning with its first request",
+    { tags: tagsOfLoad(store) },
+    async ({ after, locker: make }) => {
+      const locker = await open({ after, locker: make });
+      const leases = await Promise.all(keys("key", BURST).map((key) => locker.acquire(key)));
+      expect(new Set(leases.map(({ key }) => key)).size).toBe(BURST);
+      await Promise.all(leases.map((lease) => lease.release()));
+    },
+  );
 
   if (store.sharesRequests !== true) return;
 

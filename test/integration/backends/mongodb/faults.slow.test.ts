@@ -98,7 +98,7 @@ await describeWithServer("mongodb-8", "the caller's client", () => {
     expect(of("insert", "update").length).toBeGreaterThanOrEqual(5);
     expect(of("createIndexes")).toHaveLength(1);
     for (const command of of("createIndexes", "insert", "update")) {
-      // This server is standalone. For a replica set, see replication.slow.test.ts.
+      // This server is standalone. For a replica set, see replication.nightly.test.ts.
       expect(command["writeConcern"]).toEqual({ w: 1, j: command !== release });
     }
     expect(of("aggregate").length).toBeGreaterThanOrEqual(5);

@@ -1,4 +1,5 @@
-// `quorum-lock run --min-hold`, as cron starts it on several hosts.
+// `quorum-lock run --min-hold`, as cron starts it on several hosts. `run-shared.slow.test.ts` has the
+// plain case.
 import { expect } from "vitest";
 import { initServers } from "../../support/init-servers.js";
 import { describeWithServer } from "../../support/servers/needs.js";
@@ -26,12 +27,6 @@ await describeWithServer("redis-7", "quorum-lock run --min-hold", (server) => {
     (await Promise.all(servers.map((each) => each.cli("PTTL", `ql:{:${key}}:l`))))
       .map(Number)
       .sort((a, b) => a - b)[1];
-
-  test("runs a command that exits at once on one of three hosts, and not on a late one", async ({ cli }) => {
-    const run = () => cli(runArgs(servers, "--key report --min-hold 10m", ["echo", "ran"]));
-    expect((await Promise.all([run(), run(), run()].map(endOf))).sort()).toEqual(["0", "0", "0 ran"]);
-    expect(await endOf(run())).toBe("0");
-  });
 
   test("shows an operator which job is running, and where", async ({ cli }) => {
     const run = (key: string, command: readonly string[]) =>
