@@ -10,7 +10,7 @@ import { startTcpProxy } from "../../support/servers/tcp-proxy.js";
 import { backendsOf, MAIN, test, type RunningCli } from "./running-cli.js";
 
 await describeWithServer("redis-7", "quorum-lock run that is refused", (server) => {
-  test.concurrent("says that the password is wrong, without showing it", async ({ cli, redises }) => {
+  test("says that the password is wrong, without showing it", async ({ cli, redises }) => {
     const [redis] = await redises(1, { server, password: "right" });
     const url = `redis://:wr%40ng@127.0.0.1:${redis?.port}`;
     const run = cli(["run", "--backend", url, "--key", "k", "--wait", "0", "--", "echo", "ran"]);
@@ -22,7 +22,7 @@ await describeWithServer("redis-7", "quorum-lock run that is refused", (server) 
     expect([await right.exited, right.stderr()]).toEqual([0, ""]);
   });
 
-  test.concurrent("does not wait for a wrong password to become right", async ({ cli, redises }) => {
+  test("does not wait for a wrong password to become right", async ({ cli, redises }) => {
     const servers = [...(await redises(2, { server, password: "right" })), ...(await redises(1, { server }))];
     const urls = servers.map(({ port }, i) =>
       i < 2 ? `redis://:wrong@127.0.0.1:${port}` : `redis://127.0.0.1:${port}`,
@@ -37,7 +37,7 @@ await describeWithServer("redis-7", "quorum-lock run that is refused", (server) 
     expect(run.stderr()).toMatch(/Check the username and password\n$/);
   });
 
-  test.concurrent("shows the difference and the remedy, as check does", async ({ cli, redises }) => {
+  test("shows the difference and the remedy, as check does", async ({ cli, redises }) => {
     const servers = await redises(3, { server });
     await initServers(servers);
     const one = backendsOf(servers.slice(0, 1));
@@ -56,7 +56,7 @@ await describeWithServer("redis-7", "quorum-lock run that is refused", (server) 
     }
   });
 
-  test.concurrent("prints the listId with which a host may use other names for the servers", async ({
+  test("prints the listId with which a host may use other names for the servers", async ({
     cli,
     redises,
   }) => {
@@ -74,7 +74,7 @@ await describeWithServer("redis-7", "quorum-lock run that is refused", (server) 
     }
   });
 
-  test.concurrent("speaks through a unix socket", async ({ cli, redises, folder }) => {
+  test("speaks through a unix socket", async ({ cli, redises, folder }) => {
     const socket = join(folder, "redis.sock");
     await redises(1, { server, args: ["--unixsocket", socket] });
     await initServers([`redis+unix://${socket}`]);
@@ -88,7 +88,7 @@ await describeWithServer("redis-7", "quorum-lock run that is refused", (server) 
   });
 });
 
-test.concurrent("says what to install when ioredis is missing", async ({ cli, folder }) => {
+test("says what to install when ioredis is missing", async ({ cli, folder }) => {
   const alone = join(folder, "node_modules", "quorum-lock");
   mkdirSync(alone, { recursive: true });
   cpSync(dirname(dirname(MAIN)), join(alone, "dist"), { recursive: true });

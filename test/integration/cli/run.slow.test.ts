@@ -49,7 +49,7 @@ await describeWithServer("redis-7", "quorum-lock run", (server) => {
     return found.some((each) => each !== 0);
   }
 
-  test.concurrent("returns the exit code of the command, prints nothing of its own, and releases the lock", async ({
+  test("returns the exit code of the command, prints nothing of its own, and releases the lock", async ({
     cli,
   }) => {
     const run = cli([...on("code"), "--", "sh", "-c", "exit 7"]);
@@ -58,7 +58,7 @@ await describeWithServer("redis-7", "quorum-lock run", (server) => {
     expect(await isLocked("code")).toBe(false);
   });
 
-  test.concurrent("kills the whole process group at --timeout, and releases the lock", async ({ cli }) => {
+  test("kills the whole process group at --timeout, and releases the lock", async ({ cli }) => {
     const stubborn = ["sh", "-c", 'trap "" TERM; sleep 60 & echo $!; wait'];
     const run = cli([...on("timeout"), "--timeout", "300ms", "--kill-grace", "100ms", "--", ...stubborn]);
     expect([await run.exited, run.stderr()]).toEqual([124, expect.stringContaining("timed out after 300ms")]);
@@ -74,19 +74,19 @@ await describeWithServer("redis-7", "quorum-lock run", (server) => {
     expect(first.lines()).toEqual([expect.stringContaining("docker run --init")]);
   });
 
-  test.concurrent("returns 128 + n when signal n ended the command", async ({ cli }) => {
+  test("returns 128 + n when signal n ended the command", async ({ cli }) => {
     expect(await cli([...on(), "--", "sh", "-c", "kill -KILL $$"]).exited).toBe(137);
     expect(await cli([...on(), "--", "sh", "-c", "kill -TERM $$"]).exited).toBe(143);
   });
 
-  test.concurrent("hands arguments over as they are", async ({ cli }) => {
+  test("hands arguments over as they are", async ({ cli }) => {
     const odd = ["a b", "", '"quoted" $HOME `id`', "*", "--flag", "--", "line\nbreak", "ünï"];
     const run = cli([...on("args"), "--", ...PRINT_ENV, "--", ...odd]);
     expect(await run.exited).toBe(0);
     expect((JSON.parse(run.stdout()) as unknown[])[0]).toEqual(odd);
   });
 
-  test.concurrent("gives the command the token and the key; tokens strictly increase", async ({ cli }) => {
+  test("gives the command the token and the key; tokens strictly increase", async ({ cli }) => {
     const tokens: bigint[] = [];
     for (let n = 0; n < 2; n++) {
       const run = cli([...on("a key = with é"), "--", ...PRINT_ENV]);
@@ -98,9 +98,7 @@ await describeWithServer("redis-7", "quorum-lock run", (server) => {
     expect((tokens[1] ?? 0n) > (tokens[0] ?? 0n)).toBe(true);
   });
 
-  test.concurrent("holds several keys, given in any order, and gives the command their tokens", async ({
-    cli,
-  }) => {
+  test("holds several keys, given in any order, and gives the command their tokens", async ({ cli }) => {
     const [a, b] = [
       [...on("several a"), "--key", "several b"],
       [...on("several b"), "--key", "several a"],
@@ -116,21 +114,21 @@ await describeWithServer("redis-7", "quorum-lock run", (server) => {
     expect([await isLocked("several a"), await isLocked("several b")]).toEqual([false, false]);
   });
 
-  test.concurrent("leaves the environment alone, names that are no shell names included", async ({ cli }) => {
+  test("leaves the environment alone, names that are no shell names included", async ({ cli }) => {
     const odd = { "BASH_FUNC_greet%%": "() {  echo hello\n}", "with-dash": "x y", PLAIN: "1" };
     const run = cli([...on(), "--", "bash", "-c", "greet; env | grep -e ^with-dash -e ^PLAIN"], { env: odd });
     expect(await run.exited).toBe(0);
     expect(run.stdout().split("\n").sort()).toEqual(["", "PLAIN=1", "hello", "with-dash=x y"]);
   });
 
-  test.concurrent("passes stdin and stdout through, whole", async ({ cli }) => {
+  test("passes stdin and stdout through, whole", async ({ cli }) => {
     const much = "0123456789abcdef".repeat(65_536);
     const run = cli([...on(), "--", "cat"], { stdin: much });
     expect(await run.exited).toBe(0);
     expect(run.stdout() === much).toBe(true);
   });
 
-  test.concurrent("says who has the lock when --wait is over, and gets it with the longer wait that it advises", async ({
+  test("says who has the lock when --wait is over, and gets it with the longer wait that it advises", async ({
     cli,
     folder,
   }) => {
@@ -156,7 +154,7 @@ await describeWithServer("redis-7", "quorum-lock run", (server) => {
     );
   });
 
-  test.concurrent("runs one at a time: of four that wait, each sees what the one before has written", async ({
+  test("runs one at a time: of four that wait, each sees what the one before has written", async ({
     cli,
     folder,
   }) => {
@@ -169,7 +167,7 @@ await describeWithServer("redis-7", "quorum-lock run", (server) => {
     expect(readFileSync(file, "utf8")).toBe("4\n");
   });
 
-  test.concurrent("passes signals on, each once, and goes on", async ({ cli, folder }) => {
+  test("passes signals on, each once, and goes on", async ({ cli, folder }) => {
     const beats = join(folder, "beats");
     const run = cli([...on("signals"), "--", ...jobArgv(beats, "ignore-term", "exit=5")]);
     await untilAlive(beats, 1, run.stderr);
@@ -185,7 +183,7 @@ await describeWithServer("redis-7", "quorum-lock run", (server) => {
     expect(run.stderr()).toBe("");
   });
 
-  test.concurrent("says that nohup doesn't help if a hangup ends the command", async ({ cli, folder }) => {
+  test("says that nohup doesn't help if a hangup ends the command", async ({ cli, folder }) => {
     const ready = join(folder, "ready");
     const run = cli([...on(), "--", "sh", "-c", `touch ${ready}; exec sleep 600`]);
     await waitUntil({ what: "the command", timeoutMs: 60_000 }, async () => existsSync(ready));
@@ -194,7 +192,7 @@ await describeWithServer("redis-7", "quorum-lock run", (server) => {
     expect(run.stderr()).toMatch(/ended by SIGHUP.*nohup.*setsid/s);
   });
 
-  test.concurrent.for([{}, { "through-the-relay": "1" }])(
+  test.for([{}, { "through-the-relay": "1" }])(
     "lets a command wait for its children after SIGTERM, with %j",
     async (env, { cli, folder }) => {
       const [ready, drains] = [join(folder, "ready"), join(folder, "drains")];
@@ -207,7 +205,7 @@ await describeWithServer("redis-7", "quorum-lock run", (server) => {
     },
   );
 
-  test.concurrent("takes a Ctrl-C that npx passes on, too, for the same one", async ({ cli, folder }) => {
+  test("takes a Ctrl-C that npx passes on, too, for the same one", async ({ cli, folder }) => {
     const ready = join(folder, "ready");
     const job = `trap 'sleep 0.5; exit 40' INT; touch ${ready}; while :; do sleep 0.1; done`;
     const run = cli([...on("npx"), "--", "sh", "-c", job]);
@@ -218,7 +216,7 @@ await describeWithServer("redis-7", "quorum-lock run", (server) => {
     expect([await run.exited, run.stderr()]).toEqual([40, ""]);
   });
 
-  test.concurrent("kills the command at the second Ctrl-C", async ({ cli, folder }) => {
+  test("kills the command at the second Ctrl-C", async ({ cli, folder }) => {
     const beats = join(folder, "beats");
     const run = cli([...on("impatient"), "--", ...jobArgv(beats, "ignore-term")]);
     await untilAlive(beats, 1, run.stderr);
@@ -231,7 +229,7 @@ await describeWithServer("redis-7", "quorum-lock run", (server) => {
     expect(await isLocked("impatient")).toBe(false);
   });
 
-  test.concurrent("will not be paused by Ctrl-Z, and says why", async ({ cli, folder }) => {
+  test("will not be paused by Ctrl-Z, and says why", async ({ cli, folder }) => {
     const beats = join(folder, "beats");
     const run = cli([...on(), "--", ...jobArgv(beats, "for=500")]);
     await untilAlive(beats, 1, run.stderr);
@@ -240,10 +238,7 @@ await describeWithServer("redis-7", "quorum-lock run", (server) => {
     expect(run.stderr()).toMatch(/^quorum-lock: cannot be suspended, because the lock would expire/);
   });
 
-  test.concurrent("ends what the command has left running, before it releases the lock", async ({
-    cli,
-    folder,
-  }) => {
+  test("ends what the command has left running, before it releases the lock", async ({ cli, folder }) => {
     const beats = join(folder, "beats");
     const first = cli([
       ...on("leftovers"),
@@ -274,14 +269,14 @@ await describeWithServer("redis-7", "quorum-lock run", (server) => {
     expect(apartMs).toBeGreaterThan(0);
   });
 
-  test.concurrent("lets what the command has left running end by itself after a success", async ({ cli }) => {
+  test("lets what the command has left running end by itself after a success", async ({ cli }) => {
     const run = cli([...on(), "--", "bash", "-c", "exec > >(sleep 1; tr a-z A-Z); echo last words"]);
     expect(await run.exited).toBe(0);
     expect([run.stdout(), run.stderr()]).toEqual(["LAST WORDS\n", ""]);
   });
 
   const WAIT_MS = 60_000;
-  test.concurrent("is interrupted at once while it waits, by SIGINT or with 143, and leaves nothing on the backends", async ({
+  test("is interrupted at once while it waits, by SIGINT or with 143, and leaves nothing on the backends", async ({
     cli,
     folder,
   }) => {
@@ -315,7 +310,7 @@ await describeWithServer("redis-7", "quorum-lock run", (server) => {
     expect(await isLocked("waited for")).toBe(false);
   });
 
-  test.concurrent("leaves nothing on the backends when it is interrupted in the middle of an attempt", async ({
+  test("leaves nothing on the backends when it is interrupted in the middle of an attempt", async ({
     cli,
     redises,
   }) => {
@@ -338,10 +333,7 @@ await describeWithServer("redis-7", "quorum-lock run", (server) => {
     }
   });
 
-  test.concurrent("starts nothing when it is killed before the watchdog knows the command", async ({
-    cli,
-    folder,
-  }) => {
+  test("starts nothing when it is killed before the watchdog knows the command", async ({ cli, folder }) => {
     // Only the gate, as if quorum-lock died before it opened the gate.
     const ran = join(folder, "ran");
     const half = join(folder, "half.mjs");

@@ -22,7 +22,7 @@ const newest: Store = {
   lists: ["conformance", "faults", "recipes", "example", "deployment"],
   closesAtOnce: false,
   sharesRequests: true,
-  // Each case creates a database, which holds up the requests of the others.
+  // The cases share one event loop, and this driver keeps it busy.
   atOnce: 4,
   connect({ host, port, place, connectTimeoutMs }, after) {
     const client = new MongoClient(`mongodb://${host}:${port}`, {
