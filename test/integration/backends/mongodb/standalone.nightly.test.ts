@@ -77,14 +77,11 @@ await describeWithServer("mongodb-8", "a standalone MongoDB", () => {
     const condition = { seen, underMetadata: true };
     const writeOf = (n: number) => lockWrite(`k${n}`, EMPTY_RECORD, seen);
     const writes = [writeOf(63), ...Array.from({ length: 63 }, (_, n) => writeOf(n))] as const;
-    await adminCommand(server, {
-      configureFailPoint: "failCommand",
-      mode: "alwaysOn",
-      data: { failCommands: ["update"], blockConnection: true, blockTimeMS: 60_000 },
-    });
+    await stallJournal(server);
 
     const sentAt = performance.now();
     await expectFault(store.write(writes, condition), "BACKEND_TIMEOUT");
-    expect(performance.now() - sentAt).toBeGreaterThan(4_000);
+    // These keys are new, so each takes two statements.
+    expect(performance.now() - sentAt).toBeGreaterThan(7_000);
   });
 });
